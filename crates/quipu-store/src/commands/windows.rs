@@ -1,7 +1,8 @@
 //! Windows: the number of events in the last seconds, minutes or hours.
 //!
 //! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a counter. So the events of
-//! all sites add up, also those that arrive late. Whoever begins a bucket removes the old ones, and prolongs the key.
+//! all sites add up, also those that arrive late. Whoever begins a bucket removes the old ones, and prolongs the key. One more field
+//! has the length of the window, unless that is an hour.
 
 use std::ops::Range;
 
@@ -11,55 +12,71 @@ use crate::deadlines::NEVER;
 use crate::number::{Number, parse_integer};
 use crate::{Output, Store};
 
-/// The length of a window in seconds, unless a command says something else.
+/// The length of a new window in seconds, unless a command says something else.
 const SECONDS: i64 = 3600;
 
 /// The longest window: ten years, in seconds.
 const LONGEST: i64 = 10 * 366 * 24 * 3600;
 
+/// The field with the length of a window in seconds.
+const LENGTH: &[u8] = b"last";
+
 /// The times that are in milliseconds: from 1973 to 5138. In another unit, a time of today is outside.
 const MILLIS: Range<u64> = 100_000_000_000..100_000_000_000_000;
+
+/// The time by which the clock of a client can be ahead, in milliseconds.
+const AHEAD: u64 = 600_000;
 
 /// Number of buckets in a window. A hash with that many fields needs little memory.
 const BUCKETS: u64 = 60;
 
-/// The options of the commands. Times are in milliseconds.
+/// The options of the commands.
 struct Options {
-    /// The time of the event.
+    /// The time of the event, in milliseconds.
     at: u64,
-    /// The length of the window.
-    length: u64,
+    /// The length of the window, in seconds.
+    seconds: i64,
 }
 
 impl Options {
-    fn parse(words: &[&[u8]], now: u64) -> Result<Self, Failure> {
+    fn parse(words: &[&[u8]], now: u64, window: &Window) -> Result<Self, Failure> {
         let misuse = || Failure::wrong_number("quipu.window");
         let (pairs, []) = words.as_chunks::<2>() else { return Err(misuse()) };
-        let (mut at, mut seconds) = (now, SECONDS);
+        let (mut at, mut seconds) = (now, window.seconds);
         for [option, value] in pairs {
             match integer(value)? {
-                time if is(option, "at") => at = millis(time)?,
+                time if is(option, "at") => at = millis(time, now)?,
                 length @ 1..=LONGEST if is(option, "last") => seconds = length,
-                _ if is(option, "last") => return Err(Failure::new("ERR invalid length of a window")),
+                _ if is(option, "last") => {
+                    return Err(Failure::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
+                }
                 _ => return Err(misuse()),
             }
         }
-        // The clock of a client can be ahead.
-        Ok(Self { at: at.min(now), length: 1000 * seconds.unsigned_abs() })
+        Ok(Self { at, seconds })
+    }
+
+    /// The length of the window, in milliseconds.
+    const fn length(&self) -> u64 {
+        1000 * self.seconds.unsigned_abs()
     }
 
     /// The length of a bucket.
     const fn width(&self) -> u64 {
-        self.length.div_ceil(BUCKETS)
+        self.length().div_ceil(BUCKETS)
     }
 }
 
 /// Returns the time of an event. A time in another unit would make it too old for every window, or one of today.
-fn millis(time: i64) -> Result<u64, Failure> {
+fn millis(time: i64, now: u64) -> Result<u64, Failure> {
     let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
-    known.ok_or(Failure::new(
-        "ERR AT takes milliseconds since 1970, such as 1700000000000: multiply seconds by 1000",
-    ))
+    let time = known.ok_or(Failure::new(
+        "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
+    ))?;
+    if time > now + AHEAD {
+        return Err(Failure::new("ERR AT is more than ten minutes ahead of the server's clock"));
+    }
+    Ok(time.min(now))
 }
 
 /// `QUIPU.WINDOW`: adds to a window, or counts what is in it.
@@ -78,62 +95,77 @@ pub(super) fn window(
 /// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
 fn add(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     let (key, by, now) = (arguments[0], integer(arguments[1])?, store.now());
-    let options = Options::parse(&arguments[2..], now)?;
-    let sum = sum(store, key, now.saturating_sub(options.length))?;
+    let window = Window::read(store, key)?;
+    let options = Options::parse(&arguments[2..], now, &window)?;
+    let sum = window.sum(now.saturating_sub(options.length()));
     // An event that comes too late belongs to no window.
-    if options.at + options.length <= now {
+    if options.at + options.length() <= now {
         out.integer(sum);
         return Ok(());
     }
     let begin = options.at - options.at % options.width();
-    let bucket = begin.to_string();
-    let is_new = store.field(key, bucket.as_bytes())?.is_none();
+    let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
     let sum = sum.checked_add(by).ok_or(Failure::OVERFLOW)?;
     store.refresh(key);
-    store.step_field(key, bucket.as_bytes(), Number::from(by));
+    store.step_field(key, begin.to_string().as_bytes(), Number::from(by));
+    // Another site can have removed the field meanwhile, so each bucket brings it again.
+    if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
+        store.write_field(key, LENGTH, options.seconds.to_string().as_bytes());
+    }
     if is_new {
-        begin_bucket(store, key, begin, &options)?;
+        begin_bucket(store, key, &window, begin, &options);
     }
     out.integer(sum);
     Ok(())
 }
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
-fn begin_bucket(store: &mut Store, key: &[u8], begin: u64, options: &Options) -> Result<(), Failure> {
-    let time = options.length + options.width();
-    let over: Vec<_> =
-        buckets(store, key)?.into_iter().filter(|(begin, _)| begin + time <= store.now()).collect();
-    for (begin, _) in over {
+fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &Options) {
+    let (time, now) = (options.length() + options.width(), store.now());
+    for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
         store.clear_field(key, begin.to_string().as_bytes());
     }
     let deadline = store.get(key).map_or(NEVER, Content::deadline);
     if deadline == NEVER || deadline < begin + time {
         store.set_deadline(key, begin + time);
     }
-    Ok(())
 }
 
 /// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
 fn count(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    let now = store.now();
-    let options = Options::parse(&arguments[1..], now)?;
-    out.integer(sum(store, arguments[0], now.saturating_sub(options.length))?);
+    let (window, now) = (Window::read(store, arguments[0])?, store.now());
+    let options = Options::parse(&arguments[1..], now, &window)?;
+    out.integer(window.sum(now.saturating_sub(options.length())));
     Ok(())
 }
 
-/// Returns the sum of the buckets that began after a time.
-fn sum(store: &Store, key: &[u8], since: u64) -> Result<i64, Failure> {
-    let counts = buckets(store, key)?.into_iter().filter(|(begin, _)| *begin > since).map(|(_, count)| count);
-    Ok(counts.fold(0, i64::saturating_add))
+/// The content of a window.
+struct Window {
+    /// The beginnings and counts of all buckets.
+    buckets: Vec<(u64, i64)>,
+    /// The length.
+    seconds: i64,
 }
 
-/// Returns the beginnings and counts of all buckets. A hash with anything else is no window, and must not be changed like one.
-fn buckets(store: &Store, key: &[u8]) -> Result<Vec<(u64, i64)>, Failure> {
-    let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
-    let pairs = store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.lives));
-    let buckets = pairs.map(|(begin, count)| {
-        let begin = u64::try_from(parse_integer(begin)?).ok()?;
-        Some((begin, parse_integer(&count)?)).filter(|_| begin >= earliest)
-    });
-    buckets.collect::<Option<_>>().ok_or(Failure::WRONG_TYPE)
+impl Window {
+    /// Reads a hash. One with anything else is no window, and must not be changed like one.
+    fn read(store: &Store, key: &[u8]) -> Result<Self, Failure> {
+        let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
+        let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
+        for (name, value) in store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.lives)) {
+            let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
+            match (begin, parse_integer(&value)) {
+                (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),
+                (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
+                _ => return Err(Failure::WRONG_TYPE),
+            }
+        }
+        Ok(window)
+    }
+
+    /// Returns the sum of the buckets that began after a time.
+    fn sum(&self, since: u64) -> i64 {
+        let counts = self.buckets.iter().filter(|(begin, _)| *begin > since).map(|(_, count)| count);
+        counts.fold(0, |sum, count| sum.saturating_add(*count))
+    }
 }

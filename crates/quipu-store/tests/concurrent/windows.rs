@@ -37,16 +37,46 @@ fn the_events_of_both_sites_add_up_also_late_ones() {
 }
 
 #[test]
-fn a_time_in_another_unit_is_refused() {
+fn a_wrong_option_is_refused() {
     let mut sites = sites(FORMAT);
-    for time in [NOW / 1000, NOW * 1000, 0] {
-        let line = format!("QUIPU.WINDOW ADD views 1 AT {time}");
+    let mut refused = |option: &str, expected: &str| {
+        let line = format!("QUIPU.WINDOW ADD views 1 {option}");
         let mut replies = Replies::default();
         sites.stores[0].execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
-        let refused = "ERR AT takes milliseconds since 1970, such as 1700000000000: multiply seconds by 1000";
-        assert_eq!(replies.take(), [Reply::Error(refused.to_owned())], "{time}");
+        assert_eq!(replies.take(), [Reply::Error(expected.to_owned())], "{option}");
+    };
+    for time in [NOW / 1000, NOW * 1000, 0] {
+        let unit = "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds";
+        refused(&format!("AT {time}"), unit);
+    }
+    // A local time instead of UTC.
+    let ahead = "ERR AT is more than ten minutes ahead of the server's clock";
+    refused(&format!("AT {}", NOW + 3_600_000), ahead);
+    for length in ["0", "-5", "316224001"] {
+        refused(&format!("LAST {length}"), "ERR LAST takes 1 to 316224000 seconds (ten years)");
     }
     assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT views"), Reply::Integer(0));
+}
+
+#[test]
+fn a_window_keeps_its_length() {
+    for format in [OLDEST, FORMAT] {
+        let mut sites = sites(format);
+        let early = format!("QUIPU.WINDOW ADD day 5 AT {} LAST 86400", NOW - 36_000_000);
+        assert_eq!(sites.call(0, &early), Reply::Integer(5));
+        sites.heal();
+        assert_eq!(sites.call(1, "QUIPU.WINDOW COUNT day"), Reply::Integer(5));
+        assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 1"), Reply::Integer(6));
+        assert_eq!(sites.call(1, "QUIPU.WINDOW COUNT day LAST 3600"), Reply::Integer(1));
+        sites.heal();
+        // Another site removes the window. The next bucket brings its length again.
+        sites.call(0, "DEL day");
+        sites.stores.iter_mut().for_each(|store| store.set_time(NOW + 3_600_000));
+        assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 2"), Reply::Integer(8));
+        sites.heal();
+        sites.stores[0].set_time(NOW + 10_800_000);
+        assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT day"), Reply::Integer(2));
+    }
 }
 
 #[test]
