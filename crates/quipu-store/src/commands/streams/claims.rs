@@ -130,11 +130,10 @@ pub(in crate::commands) fn xclaim(
             claimed.taken.push((id, count));
         }
     }
-    let progress = (options.last > group.last).then(|| Progress {
-        turn: group.turn,
-        numbers: Vec::new(),
-        last: options.last,
-        read: group.read,
+    // A Redis that is followed tells in this way what it has handed out.
+    let progress = (options.last > group.last).then(|| {
+        let new: Vec<_> = stream.undelivered(group).take_while(|(id, _)| *id <= options.last).collect();
+        Progress { last: options.last, ..store.progress(stream, group, &new) }
     });
     let time = options.time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
     let birth = group.birth;

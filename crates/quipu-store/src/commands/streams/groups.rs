@@ -9,7 +9,7 @@ use super::{Result, end, id, write_entry};
 use crate::commands::sets::integer_of;
 use crate::commands::{Arguments, Failure, integer, is};
 use crate::databases::key_at;
-use crate::lives::{Dot, Life};
+use crate::lives::Dot;
 use crate::types::{Group, GroupChange, Id, Pending, Progress, Stream};
 use crate::{Output, Store};
 
@@ -35,10 +35,20 @@ impl Store {
         })
     }
 
-    /// Returns the ids of lives, for a change.
-    fn progress(&self, group: &Group, numbers: BTreeMap<Life, u64>, last: Id, read: Option<u64>) -> Progress {
-        let numbers = numbers.into_iter().map(|(life, number)| (self.lives.id(life), number)).collect();
-        Progress { turn: group.turn, numbers, last, read }
+    /// Returns the step of a group's place with which these entries are delivered.
+    pub(super) fn progress(&self, stream: &Stream, group: &Group, new: &[(Id, Dot)]) -> Progress {
+        let mut numbers = BTreeMap::new();
+        for (_, dot) in new {
+            let number: &mut u64 = numbers.entry(dot.life()).or_default();
+            *number = dot.number().max(*number);
+        }
+        let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
+        Progress {
+            turn: group.turn,
+            numbers: numbers.into_iter().map(|(life, number)| (self.lives.id(life), number)).collect(),
+            last: ids.iter().copied().max().unwrap_or_default(),
+            read: stream.read_with(group, &ids),
+        }
     }
 
     /// Gives entries to a consumer, each with the number of its deliveries.
@@ -282,19 +292,12 @@ fn hand_out(
     let (stream, group) = store.group(key, name, "")?;
     let (entries, progress) = match found {
         Found::New(new) => {
-            let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
-            out.array(ids.len());
-            for id in &ids {
+            out.array(new.len());
+            for (id, _) in &new {
                 write_at(stream, *id, out);
             }
-            let mut numbers = BTreeMap::new();
-            for (_, dot) in &new {
-                let number: &mut u64 = numbers.entry(dot.life()).or_default();
-                *number = dot.number().max(*number);
-            }
-            let last = ids.iter().copied().max().unwrap_or_default();
-            let progress = store.progress(group, numbers, last, stream.read_with(group, &ids));
-            let entries = if keeps { ids.into_iter().map(|id| (id, 1)).collect() } else { Vec::new() };
+            let progress = store.progress(stream, group, &new);
+            let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
         }
         Found::Known(known) => {
