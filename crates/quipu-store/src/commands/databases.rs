@@ -7,6 +7,7 @@ use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is};
 use crate::databases::{DATABASES, place_of};
 use crate::deadlines::NEVER;
+use crate::object::Object;
 use crate::{Output, Store};
 
 const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
@@ -56,7 +57,9 @@ fn check_mode(mode: Arguments<'_>) -> Result<(), Failure> {
 /// Removes all keys whose stored names are wanted, one after the other.
 fn clear_all(store: &mut Store, is_wanted: impl Fn(&[u8]) -> bool) {
     let keys = store.keys.iter().filter(|(name, content)| {
-        let is_there = content.is_alive() || content.deadline() != NEVER;
+        // A value that this site lacks would appear later.
+        let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
+        let is_there = has_value || content.deadline() != NEVER;
         is_there && *name != RESERVED && is_wanted(name)
     });
     let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();

@@ -201,4 +201,19 @@ mod tests {
         copy.write_out(b"k");
         assert_eq!(copy.take_frames().count(), 1);
     }
+
+    #[test]
+    fn a_flush_removes_a_value_that_this_site_lacks() {
+        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        paris.write_format(FORMAT);
+        for words in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
+            paris.execute(&words, &mut Replies::default());
+            let frame = paris.take_frames().next().unwrap().bytes;
+            assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
+            tokyo.execute(&[b"FLUSHALL"], &mut Replies::default());
+            tokyo.take_frames().for_each(drop);
+        }
+        assert_eq!((tokyo.missing(), tokyo.dump().len()), (Vec::new(), 0));
+    }
 }
