@@ -184,11 +184,14 @@ impl Keyspace {
     pub(crate) fn find_cells<'a>(&mut self, words: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
         self.table.find_all(words.clone().map(|[key, _]| key), &mut self.ahead);
         if self.ahead.len() > 1 {
-            let content = |cell: &u32| self.contents.get(self.table.at(*cell)?.1);
-            let contents: SmallVec<[_; 32]> = self.ahead.iter().map(content).zip(words).collect();
+            let content = |(cell, [_, name]): (&u32, [&'a [u8]; 2])| match self.table.at(*cell)?.1 {
+                // It is in the table, which has been read.
+                Short::Here(_) => None,
+                short @ Short::Elsewhere(..) => Some((self.contents.get(short)?, name)),
+            };
+            let contents: SmallVec<[_; 32]> = self.ahead.iter().zip(words).filter_map(content).collect();
             // The short loop lets the processor read all of them at the same time.
-            let touched =
-                contents.iter().filter_map(|(content, [_, name])| Some(content.as_ref()?.touch(name)));
+            let touched = contents.iter().map(|(content, name)| content.touch(name));
             black_box(touched.fold(0, |all, one| all ^ one));
         }
     }

@@ -11,6 +11,9 @@ use serde_bytes::ByteBuf;
 const PLACES: u32 = 17;
 const ONE: i128 = 10_i128.pow(PLACES);
 
+/// The number that makes 1 of 5^17, in arithmetic modulo 2^64.
+const INVERSE: u64 = inverse(5_u64.pow(PLACES));
+
 /// The first format with numbers of any size.
 const WIDE: u8 = 5;
 
@@ -123,7 +126,10 @@ impl Number {
     /// Returns the number if it is an integer of 64 bits.
     pub(crate) fn as_integer(&self) -> Option<i64> {
         let units = self.units()?;
-        if units % ONE == 0 { i64::try_from(units / ONE).ok() } else { None }
+        // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
+        let [low, _] = halves(units >> PLACES);
+        let quotient = low.wrapping_mul(INVERSE).cast_signed();
+        (i128::from(quotient) * ONE == units).then_some(quotient)
     }
 
     /// Returns the nearest finite double.
@@ -248,6 +254,23 @@ fn parse_decimal(text: &str) -> Option<Number> {
     Some(Number::of_many(units.into()))
 }
 
+/// Returns the lower and the upper 64 bits.
+const fn halves(number: i128) -> [u64; 2] {
+    let bytes = number.to_le_bytes();
+    let ([low, high], []) = bytes.as_chunks::<8>() else { return [0; 2] };
+    [u64::from_le_bytes(*low), u64::from_le_bytes(*high)]
+}
+
+/// Returns the inverse of an odd number modulo 2^64. Each step doubles the number of right bits, of which there are three at first.
+const fn inverse(odd: u64) -> u64 {
+    let (mut inverse, mut bits) = (odd, 3);
+    while bits < 64 {
+        inverse = inverse.wrapping_mul(2_u64.wrapping_sub(odd.wrapping_mul(inverse)));
+        bits *= 2;
+    }
+    inverse
+}
+
 /// Converts a number of digits.
 fn count(digits: usize) -> i64 {
     i64::try_from(digits).unwrap_or(i64::MAX)
@@ -337,6 +360,18 @@ mod tests {
 
     fn number(text: &str) -> Number {
         Number::parse(text.as_bytes()).unwrap_or_else(|| panic!("{text} is a number"))
+    }
+
+    #[test]
+    fn only_integers_are_integers() {
+        for integer in [0, 1, -1, 7, 92, 10_i64.pow(17), i64::MIN, i64::MAX] {
+            let number = Number::from(integer);
+            assert_eq!(number.as_integer(), Some(integer));
+            for units in [1, -1, 1 << PLACES, ONE / 2] {
+                assert_eq!(number.plus(&Number::of(units)).as_integer(), None);
+            }
+        }
+        assert_eq!(Number::from(i64::MAX).plus(&Number::from(1)).as_integer(), None);
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub use usage::wrong_number;
 
 use crate::content::Content;
 use crate::scalar::Shown;
-use crate::types::{Kind, Shares, Typed};
+use crate::types::{Kind, Typed};
 use crate::{Output, Store};
 use geo::Form::{Radius, RadiusByMember, Search, SearchStore};
 use geo::{search, search_only};
@@ -447,16 +447,6 @@ impl Store {
     fn part<T: Typed>(&self, key: &[u8]) -> Result<Option<&T>, Failure> {
         let content = self.of_kind(key, T::KIND)?;
         Ok(content.and_then(Content::part))
-    }
-
-    /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
-    fn string_or_sketch(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Failure> {
-        match self.string(key) {
-            Err(_) if let Ok(Some(sketch)) = self.part::<Shares>(key) => {
-                Ok(Some(Cow::Owned(sketch.to_bytes())))
-            }
-            string => string,
-        }
     }
 
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Failure> {

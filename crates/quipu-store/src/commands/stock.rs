@@ -10,7 +10,8 @@ impl Command {
     /// Returns true for a call that changes nothing, although others of the same command do.
     pub fn only_asks(&self, words: &[&[u8]]) -> bool {
         let is_asked = |action: &&[u8]| ["show", "count", "help"].iter().any(|word| is(action, word));
-        matches!(self.name, "quipu.stock" | "quipu.window") && words.get(1).is_some_and(is_asked)
+        let is_list = self.name == "quipu.home" && words.len() == 1;
+        is_list || matches!(self.name, "quipu.stock" | "quipu.window") && words.get(1).is_some_and(is_asked)
     }
 
     /// Returns the number of pieces that a call takes from a stock. Calls of other commands take none.

@@ -2,21 +2,53 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
+use std::borrow::Cow;
+
 use super::expiry::{MILLIS, MILLIS_AT, SECONDS, SECONDS_AT, Unit};
 use super::sets::integer_of;
 use super::{Arguments, Failure, integer, is, ok_or_null};
+use crate::content::Content;
+use crate::tally::Packed;
+use crate::types::Shares;
 use crate::value::LONGEST;
 use crate::{Output, Store};
 
+impl Store {
+    /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
+    fn string_or_sketch(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Failure> {
+        match self.string(key) {
+            Err(_) if let Ok(Some(sketch)) = self.part::<Shares>(key) => {
+                Ok(Some(Cow::Owned(sketch.to_bytes())))
+            }
+            string => string,
+        }
+    }
+
+    /// Writes the string under a key. The digits of a simple counter need no memory.
+    fn write_string(&self, key: &[u8], out: &mut dyn Output) -> Result<(), Failure> {
+        match self.get(key) {
+            None => out.null(),
+            Some(Content::Tallies(tallies)) => {
+                // Each of them is below 2^39.
+                let sum: i64 = tallies.iter().map(Packed::total).sum();
+                out.bulk(itoa::Buffer::new().format(sum).as_bytes());
+            }
+            Some(_) => ok_or_null(self.string_or_sketch(key)?.as_deref(), out),
+        }
+        Ok(())
+    }
+}
+
 pub(super) fn get(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    ok_or_null(store.string_or_sketch(arguments[0])?.as_deref(), out);
-    Ok(())
+    store.write_string(arguments[0], out)
 }
 
 pub(super) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     out.array(arguments.len());
     for key in arguments {
-        ok_or_null(store.string_or_sketch(key).unwrap_or_default().as_deref(), out);
+        if store.write_string(key, out).is_err() {
+            out.null();
+        }
     }
     Ok(())
 }
@@ -104,11 +136,7 @@ pub(super) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Out
     let options = Options::parse(&arguments[2..], "set")?;
     let deadline = options.deadline(store.now(), "set")?;
     let is_there = store.get(key).is_some();
-    let old = if options.answers_old {
-        store.string_or_sketch(key)?.map(std::borrow::Cow::into_owned)
-    } else {
-        None
-    };
+    let old = if options.answers_old { store.string_or_sketch(key)?.map(Cow::into_owned) } else { None };
     let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
     if allowed {
         store.refresh(key);
@@ -178,7 +206,7 @@ pub(super) fn getset(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let old = store.string_or_sketch(arguments[0])?.map(std::borrow::Cow::into_owned);
+    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
     store.set(arguments[0], arguments[1]);
     ok_or_null(old.as_deref(), out);
     Ok(())
@@ -189,7 +217,7 @@ pub(super) fn getdel(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let old = store.string_or_sketch(arguments[0])?.map(std::borrow::Cow::into_owned);
+    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.clear(arguments[0]);
     }
@@ -203,7 +231,7 @@ pub(super) fn getex(
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
     let options = Options::parse(&arguments[1..], "getex")?;
-    let value = store.string_or_sketch(arguments[0])?.map(std::borrow::Cow::into_owned);
+    let value = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(deadline) = options.deadline(store.now(), "getex")? {
             store.expire_at(arguments[0], deadline);

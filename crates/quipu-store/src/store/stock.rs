@@ -7,6 +7,7 @@
 //! A part belongs to a folder and not to a name: a copied folder has the same name, and must not sell the same pieces.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::Store;
 use crate::commands::{Failure, RESERVED};
@@ -108,6 +109,18 @@ impl Store {
     /// Returns the stock under a key, as it is stored, or an empty one if the key has something else.
     pub fn stock(&self, name: &[u8]) -> Stock {
         self.stock_at(name).unwrap_or_default()
+    }
+
+    /// Returns the end of the cells in which keys can be.
+    pub fn cells(&self) -> u32 {
+        u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the stocks at some cells of which this site has pieces, with their number.
+    pub fn own_stocks(&self, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
+        let names = cells.filter_map(|cell| Some(self.keys.at(cell)?.0));
+        let stocks = names.map(|name| (name.to_vec(), self.stock(name).here));
+        stocks.filter(|(_, pieces)| *pieces > 0).collect()
     }
 
     /// Adds pieces to this site's part.

@@ -6,7 +6,7 @@ mod readers;
 use std::collections::BTreeMap;
 
 use super::Store;
-use crate::{Replies, Reply};
+use crate::{RESERVED, Replies, Reply};
 use readers::Readers;
 pub use readers::Stale;
 
@@ -28,6 +28,8 @@ const READERS: [Reader; 7] = [
 pub(crate) struct Watched {
     /// The number of changes and the number of watchers of each watched key.
     pub(crate) counts: BTreeMap<Vec<u8>, (u64, usize)>,
+    /// The number of changes of the reserved key, which the server always has to know.
+    reserved: u64,
     /// The watched keys for whose elements clients wait, with the number of clients.
     awaited: BTreeMap<Vec<u8>, usize>,
     /// Those that have changed.
@@ -122,6 +124,7 @@ impl Store {
         self.note_time();
         self.watched = std::mem::take(&mut old.watched);
         self.watched.counts.values_mut().for_each(|(changes, _)| *changes += 1);
+        self.watched.reserved += 1;
         self.watched.ready = self.watched.awaited.keys().cloned().collect();
         self.watched.readers.note_all();
         self.take_values_of(old);
@@ -136,14 +139,18 @@ impl Store {
         self.keys.remains = std::mem::take(&mut old.keys.remains);
     }
 
-    /// Returns the number of changes of a watched key.
+    /// Returns the number of changes of a watched key, or of the reserved one.
     pub fn changes_of(&self, key: &[u8]) -> u64 {
+        if key == RESERVED {
+            return self.watched.reserved;
+        }
         self.watched.counts.get(key).map_or(0, |(changes, _)| *changes)
     }
 }
 
 /// Notes a change of a key, if it is watched or was read.
 pub(crate) fn note_watched(watched: &mut Watched, key: &[u8]) {
+    watched.reserved += u64::from(key == RESERVED);
     if let Some((changes, _)) = watched.counts.get_mut(key) {
         *changes += 1;
         if watched.awaited.contains_key(key) && watched.ready.last().is_none_or(|last| last != key) {
