@@ -23,6 +23,7 @@ from redis import Redis
 
 from consumers import Consumers
 from figures import Figures, read
+from links import Links
 from page import Server
 from servers import start_log, start_sites
 
@@ -48,8 +49,9 @@ def main() -> int:
     try:
         with tempfile.TemporaryDirectory(prefix="quipu-views-") as folder, Programs(Path(folder)) as programs:
             log = start_log(programs, nats_server)
-            sites = start_sites(programs, quipu, options.sites)
-            is_exact = count(options, programs, log, sites, page)
+            links = Links()
+            sites = start_sites(programs, quipu, options.sites, links)
+            is_exact = count(options, programs, log, sites, links, page)
     except KeyboardInterrupt:
         return 130
     if sys.stdin.isatty():
@@ -66,18 +68,25 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--kills", type=int, default=30, help="how often a consumer is killed [default: 30]")
     parser.add_argument("--sites", type=int, default=1, choices=[1, 2, 3], help="number of Quipu's sites [default: 1]")
     parser.add_argument(
+        "--cuts", type=int, default=0, help="how often the links between the sites are cut [default: 0]"
+    )
+    parser.add_argument(
         "--careless", action="store_true", help="count as many programs do: a kill makes them count twice"
     )
     parser.add_argument(
         "--quipu", metavar="PATH", default="quipu", help="the program [default: quipu, also if built here]"
     )
     options = parser.parse_args()
-    if options.events < 1 or options.kills < 0:
-        parser.error("--events must be at least 1, and --kills at least 0")
+    if options.events < 1 or options.kills < 0 or options.cuts < 0:
+        parser.error("--events must be at least 1, --kills and --cuts at least 0")
+    if options.cuts and options.sites == 1:
+        parser.error("--cuts needs --sites 2 or 3")
     return options
 
 
-def count(options: argparse.Namespace, programs: Programs, log: str, ports: dict[str, int], page: Server) -> bool:
+def count(
+    options: argparse.Namespace, programs: Programs, log: str, ports: dict[str, int], links: Links, page: Server
+) -> bool:
     """Counts all events while consumers are killed. Returns whether all sites show exact numbers."""
     exact = programs.folder / "exact.json"
     producer = programs.start_python("producer", log, str(options.events), str(PARTS), str(exact))
@@ -94,6 +103,7 @@ def count(options: argparse.Namespace, programs: Programs, log: str, ports: dict
         now = read(next(iter(sites.values())), exact)
         is_counted = has_ended and now.positions == now.ends
         consumers.kill(min(options.kills, options.kills * now.counted() // options.events), now.positions)
+        links.cut(options.cuts * now.counted() // options.events)
         page.show(options.events, now, consumers.all)
         if time.monotonic() >= next_line:
             print(f"{now.counted():>10,} of {options.events:,} views counted, {consumers.kills()} kills", flush=True)
@@ -104,6 +114,8 @@ def count(options: argparse.Namespace, programs: Programs, log: str, ports: dict
     is_exact = all(figures.is_exact() for figures in results.values())
     page.end(is_exact=is_exact)
     kills = f"although consumers were killed {consumers.kills()} times"
+    if links.cuts:
+        kills += f", and the links between the sites were cut {links.cuts} times"
     print(f"\nEvery view is counted exactly once, {kills}." if is_exact else "\nWRONG: the numbers differ.", flush=True)
     return is_exact
 

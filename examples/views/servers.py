@@ -5,6 +5,7 @@ from contextlib import suppress
 
 import redis
 
+from links import Links
 from programs import Programs, free_port
 
 NAMES = ["Paris", "Tokyo", "Oslo"]
@@ -18,13 +19,15 @@ def start_log(programs: Programs, nats_server: str) -> str:
     return f"nats://127.0.0.1:{port}"
 
 
-def start_sites(programs: Programs, quipu: str, number: int) -> dict[str, int]:
+def start_sites(programs: Programs, quipu: str, number: int, links: Links) -> dict[str, int]:
     """Starts linked sites, and returns their ports. The first one decides which events are counted."""
     ports = {name: free_port() for name in NAMES[:number]}
+    ways = {name: f"127.0.0.1:{links.lead_to(port)}" for name, port in ports.items()}
     for name, port in ports.items():
         command = [quipu, "serve", "--site", name, "--port", str(port), "--data", str(programs.folder / name)]
+        command += ["--announce", ways[name]]
         if name != NAMES[0]:
-            command += ["--peer", f"127.0.0.1:{ports[NAMES[0]]}"]
+            command += ["--peer", ways[NAMES[0]]]
         programs.serve(name, port, *command)
         wait_for_content(redis.Redis(port=port))
     return ports

@@ -9,7 +9,7 @@ use crate::tools::unpacked;
 
 /// The runs with their expected exit codes, and a text that they must print. The careless consumer shows that wrong counts are found.
 const RUNS: [(&str, i32, &str); 2] = [
-    ("--events 12000 --kills 6 --sites 2", 0, "Every view is counted exactly once"),
+    ("--events 12000 --kills 6 --sites 2 --cuts 2", 0, "Every view is counted exactly once"),
     ("--events 12000 --kills 6 --careless", 1, "WRONG"),
 ];
 
