@@ -16,6 +16,7 @@ queue = Queue(connection=connection)
 
 if __name__ == "__main__":
     if sys.argv[1] == "work":
-        SimpleWorker([queue], connection=connection, maintenance_interval=10).work()
+        # It looks for jobs of lost workers only between two waits, which take 15 seconds less than this.
+        SimpleWorker([queue], connection=connection, maintenance_interval=10, worker_ttl=40).work()
     for number in range(int(sys.argv[2]), int(sys.argv[2]) + int(sys.argv[3])):
         queue.enqueue(note, number, job_timeout=10, retry=Retry(max=3))
