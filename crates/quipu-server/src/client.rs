@@ -1,6 +1,5 @@
 //! The connection of one client.
 
-use std::cell::RefCell;
 use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read};
@@ -21,9 +20,11 @@ use crate::hello::first_message;
 use crate::limits::notice_absence;
 use crate::link::Way;
 use crate::outgoing::Outgoing;
+use crate::ranges::Touched;
 use crate::reports::Level;
 use crate::server::{Block, Client, Server};
 use crate::session::Session;
+use crate::shard::Handle;
 use crate::stream::{ReadEnd, open};
 use crate::turn::{OUTPUT, Stop, execute};
 use crate::{clock, link, metrics, script};
@@ -53,7 +54,7 @@ enum End {
 
 /// Serves one client until it disconnects.
 pub(crate) async fn serve(
-    server: Rc<RefCell<Server>>,
+    server: Rc<Handle>,
     socket: TcpStream,
     is_encrypted: bool,
     client: Rc<Client>,
@@ -72,7 +73,8 @@ pub(crate) async fn serve(
     // It was empty.
     let _ = client.messages.set(sender);
     let outgoing = Rc::new(Outgoing::new(writer, outbox.clone()));
-    let mut session = Session::new(outbox, messages, is_open);
+    let range = server.borrow().first();
+    let mut session = Session::new(outbox, messages, is_open, range);
     let end = tokio::select! {
         end = converse(&server, &mut session, &mut reader, &outgoing) => end,
         () = client.killed.notified() => Ok(End::Left),
@@ -96,7 +98,7 @@ pub(crate) async fn serve(
 
 /// Refuses a connection with an error because there are too many clients, unless another site has made it.
 pub(crate) async fn refuse(
-    server: Rc<RefCell<Server>>,
+    server: Rc<Handle>,
     socket: TcpStream,
     is_encrypted: bool,
     problem: &str,
@@ -124,7 +126,7 @@ pub(crate) async fn refuse(
 }
 
 async fn converse(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     session: &mut Session,
     reader: &mut ReadEnd,
     outgoing: &Rc<Outgoing>,
@@ -176,7 +178,7 @@ async fn converse(
 /// Executes all complete commands in the input. Returns the length of input that the next command needs, or `None` if
 /// the connection ends.
 pub(crate) async fn turn(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     session: &mut Session,
     reader: &mut ReadEnd,
     outgoing: &Rc<Outgoing>,
@@ -195,6 +197,8 @@ pub(crate) async fn turn(
             reply(&mut server, session, outgoing);
             stop
         };
+        // The client can have moved to another shard.
+        let server = &server.of(session.range);
         // Removing the commands after each stop would move a long input too often.
         if done > input.len() / 2 || matches!(stop, Stop::Incomplete(_)) {
             input.drain(..done);
@@ -282,6 +286,9 @@ async fn send_file(
 
 /// Hands over the replies. They are sent once the changes that they depend on are durable.
 fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
+    if !session.touched.is_empty() {
+        return reply_for_several(server, session, outgoing);
+    }
     if std::mem::take(&mut session.has_written) {
         server.changed.notify_one();
     }
@@ -289,6 +296,34 @@ fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
         server.stats.output += session.out.bytes.len() as u64;
         outgoing.take(&mut session.out.bytes);
         server.reply(outgoing, session.wrote);
+    }
+}
+
+/// Does the same with replies that depend on several shards.
+#[cold]
+fn reply_for_several(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
+    let wrote = session.wrote;
+    session.leave_shard();
+    server.stats.output += session.out.bytes.len() as u64;
+    let has_replies = !session.out.bytes.is_empty();
+    if has_replies {
+        outgoing.take(&mut session.out.bytes);
+        outgoing.hold();
+    }
+    for Touched { range, wrote, has_written } in session.touched.drain(..) {
+        if server.enter(range) {
+            if has_written {
+                server.changed.notify_one();
+            }
+            if has_replies {
+                server.hold_reply(outgoing, wrote);
+            }
+        }
+    }
+    server.enter(session.range);
+    session.wrote = wrote;
+    if has_replies {
+        outgoing.release();
     }
 }
 
@@ -318,7 +353,7 @@ async fn finish(
 }
 
 /// Waits while a script or `CLIENT PAUSE` holds up a command. Returns an error if the client disconnects.
-async fn hold(server: &Rc<RefCell<Server>>, reader: &mut ReadEnd, input: &mut Vec<u8>) -> io::Result<()> {
+async fn hold(server: &Rc<Handle>, reader: &mut ReadEnd, input: &mut Vec<u8>) -> io::Result<()> {
     let (pause, has_script) = {
         let server = server.borrow();
         (server.pause.clone(), server.has_script())
@@ -335,7 +370,7 @@ async fn hold(server: &Rc<RefCell<Server>>, reader: &mut ReadEnd, input: &mut Ve
 
 /// Waits until a goal is reached, the time is over or `CLIENT UNBLOCK` ends it. Returns an error if the client disconnects.
 async fn wait(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     client: &Client,
     goal: &Goal,
     millis: u64,

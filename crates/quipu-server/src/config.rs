@@ -10,6 +10,7 @@ use quipu_store::Policy;
 
 use crate::http::Http;
 use crate::journal::SharedLog;
+use crate::ranges::Holding;
 use crate::reports::Level;
 use crate::tls::Tls;
 
@@ -30,6 +31,8 @@ pub struct Config {
     pub peers: Vec<String>,
     /// The log through which the sites exchange their changes, in place of connections.
     pub log: Option<SharedLog>,
+    /// The ranges of keys that this server holds. `None` stands for all keys.
+    pub ranges: Option<Holding>,
     /// The address at which other sites reach this one. `None` takes the first address to listen on.
     pub announce: Option<String>,
     /// The policy for syncing writes to the disk.
@@ -165,6 +168,14 @@ impl Config {
     /// True if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
     pub const fn has_only_tls(&self) -> bool {
         self.tls.port.is_some() && self.port == 0 && !self.or_next_port
+    }
+
+    /// Returns the folder of a range, or that of all keys.
+    pub(crate) fn folder(&self, range: u16) -> PathBuf {
+        match &self.ranges {
+            Some(Holding { count, .. }) => self.data.join(format!("range-{range}-of-{count}")),
+            None => self.data.clone(),
+        }
     }
 
     /// Returns the address at which other sites reach this one.

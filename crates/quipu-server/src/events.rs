@@ -25,13 +25,11 @@ const GROUPS: [&str; 5] =
 const MISSING: i64 = -2;
 const NEVER: i64 = -1;
 
-/// The setting `notify-keyspace-events`, and the progress in reporting expired keys.
+/// The setting `notify-keyspace-events`.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     /// Letters in the order of [`LETTERS`].
     wanted: String,
-    /// All keys that expired up to this time were reported.
-    expired: u64,
 }
 
 impl Events {
@@ -171,7 +169,7 @@ impl Server {
     /// for itself.
     pub(crate) fn report_expired(&mut self) {
         let now = self.site.store.now();
-        let since = std::mem::replace(&mut self.events.expired, now);
+        let since = std::mem::replace(&mut self.expired, now);
         if now < since {
             // The clock was set back, and expired keys have appeared again.
             self.site.store.note_all_changed();

@@ -3,7 +3,6 @@
 //! Keys are removed before commands are executed, for a short time. If that does not suffice, a task goes on between the turns of
 //! the clients. Commands that need memory wait for it, and all others are executed.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +17,7 @@ use crate::clock;
 use crate::footprint::used_memory;
 use crate::reports::Level;
 use crate::server::Server;
+use crate::shard::Handle;
 
 /// Time after which clients get their turn.
 const SHARE: Duration = Duration::from_micros(500);
@@ -93,8 +93,10 @@ impl Server {
         }
     }
 
+    /// A server that only reads the log of the sites keeps what they have.
     fn is_over(&self) -> bool {
-        self.config.max_memory > 0 && used_memory(self) > self.config.max_memory
+        let most = if self.site.only_reads() { 0 } else { self.config.max_memory };
+        most > 0 && used_memory(self) > most
     }
 
     fn evict(&mut self) -> Room {
@@ -145,7 +147,7 @@ impl Server {
 }
 
 /// Goes on making room between the turns of clients.
-pub(crate) async fn make_room(server: Rc<RefCell<Server>>) {
+pub(crate) async fn make_room(server: Rc<Handle>) {
     let wake = Rc::clone(&server.borrow().eviction.wake);
     loop {
         wake.notified().await;

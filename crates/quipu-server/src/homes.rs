@@ -92,7 +92,8 @@ impl Session {
             // The command fails here.
             return Place::Everywhere;
         }
-        let place = server.site.place(command, &words[1..], self.reads_here);
+        let reads_here = self.reads_here || server.site.only_reads();
+        let place = server.site.place(command, &words[1..], reads_here);
         server.site.store.select_all();
         place
     }

@@ -17,7 +17,7 @@ use crate::stats::Stats;
 /// The version of Redis whose commands and errors the server imitates.
 const REDIS: &str = "7.0.15";
 
-pub(crate) fn hello(out: &mut Writer, id: u64) {
+pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.map(7);
     for (name, value) in [("server", "redis"), ("version", REDIS)] {
         out.bulk(name.as_bytes());
@@ -27,7 +27,8 @@ pub(crate) fn hello(out: &mut Writer, id: u64) {
     out.integer(if out.is_third { 3 } else { 2 });
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
-    for (name, value) in [("mode", "standalone"), ("role", "master")] {
+    let role = if server.site.only_reads() { "replica" } else { "master" };
+    for (name, value) in [("mode", mode(server)), ("role", role)] {
         out.bulk(name.as_bytes());
         out.bulk(value.as_bytes());
     }
@@ -98,8 +99,9 @@ fn size(text: &mut String, name: &str, bytes: u64) -> std::fmt::Result {
 fn server(server: &Server, text: &mut String) -> std::fmt::Result {
     write!(
         text,
-        "redis_version:{REDIS}\r\nquipu_version:{}\r\nredis_mode:standalone\r\nos:{}\r\narch_bits:{}\r\n",
+        "redis_version:{REDIS}\r\nquipu_version:{}\r\nredis_mode:{}\r\nos:{}\r\narch_bits:{}\r\n",
         env!("CARGO_PKG_VERSION"),
+        mode(server),
         std::env::consts::OS,
         usize::BITS,
     )?;
@@ -131,8 +133,8 @@ fn clients(server: &Server, text: &mut String) -> std::fmt::Result {
         &[
             ("connected_clients", server.clients.len() as u64),
             ("maxclients", server.config.max_clients as u64),
-            ("blocked_clients", server.blocked.len() as u64),
-            ("clients_waiting_at_home", server.site.waiting_clients() as u64),
+            ("blocked_clients", server.sum(|shard| shard.blocked.len() as u64)),
+            ("clients_waiting_at_home", server.sum(|shard| shard.site.waiting_clients() as u64)),
             ("tracking_clients", server.tracking.clients.len() as u64),
             ("pubsub_clients", states.filter(|state| state.names + state.patterns > 0).count() as u64),
         ],
@@ -196,7 +198,7 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
 fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
     let Stats { connections, commands, refused, sent_to_sites, input, output, rates, .. } = server.stats;
     let (store, [per_second, read, written]) = (&server.site.store, rates);
-    let lookups = store.lookups();
+    let lookups = server.lookups();
     numbers(
         text,
         &[
@@ -224,6 +226,12 @@ fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
 fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
     let (end, now) = (server.log.end(), server.site.store.now());
     match &server.following {
+        None if server.site.only_reads() => {
+            let ((host, port), is_up) = (&server.upstream, server.site.known_to_journal().is_some());
+            let link = if is_up { "up" } else { "down" };
+            write!(text, "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n")?;
+            write!(text, "master_link_status:{link}\r\nslave_read_only:1\r\n")?;
+        }
         None => text.push_str("role:master\r\n"),
         Some(Following { source, progress }) => {
             write!(text, "role:slave\r\nmaster_host:{}\r\nmaster_port:{}\r\n", source.host, source.port)?;
@@ -274,14 +282,19 @@ pub(crate) fn processor_time(of: &str) -> [f64; 2] {
     [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)
 }
 
-/// Says that keys are not divided among servers, which is what Redis calls a cluster.
-fn cluster(_: &Server, text: &mut String) -> std::fmt::Result {
-    text.write_str("cluster_enabled:0\r\n")
+/// Says whether keys are spread over servers, which is what Redis calls a cluster.
+fn cluster(server: &Server, text: &mut String) -> std::fmt::Result {
+    write!(text, "cluster_enabled:{}\r\n", u8::from(server.ranges.is_some()))
+}
+
+fn mode(server: &Server) -> &'static str {
+    if server.ranges.is_some() { "cluster" } else { "standalone" }
 }
 
 fn keyspace(server: &Server, text: &mut String) -> std::fmt::Result {
     for database in 0..DATABASES {
-        let (keys, expires) = server.site.store.keys_in(database);
+        let counts = server.shards().map(|shard| shard.site.store.keys_in(database));
+        let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| (keys + more.0, expires + more.1));
         if keys > 0 {
             write!(text, "db{database}:keys={keys},expires={expires},avg_ttl=0\r\n")?;
         }

@@ -13,6 +13,7 @@
 //!     data: "./paris".into(),
 //!     peers: Vec::new(),
 //!     log: None,
+//!     ranges: None,
 //!     announce: None,
 //!     fsync: Fsync::Everysec,
 //!     password: None,
@@ -55,12 +56,13 @@
 //! - `channels.rs`, `subscribers.rs`: publish and subscribe. `events.rs`: keyspace notifications. `monitor.rs`: `MONITOR`.
 //!   `tracking.rs`: `CLIENT TRACKING`.
 //! - `http/`: JSON over HTTP.
-//! - `homes.rs`: commands that another site runs.
+//! - `homes.rs`: commands that another site runs. `ranges/`: keys that are spread over servers.
 //! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes copies.
 //!   `recovery.rs`, `files.rs`: the start from the data folder, and its files.
 //! - `link.rs`, `hello.rs`, `transfer.rs`: links between sites. `reports.rs`: their problems, and those
 //!   of the log, for the operator.
-//! - `server.rs`: the state that all connections share. `stats.rs`: counts. `stop.rs`: the end. `clock.rs`: time. `limits.rs`: open files, lost connections.
+//! - `server.rs`: the state that all connections share. `shard.rs`: what belongs to one range of keys.
+//!   `start.rs`, `stop.rs`: the beginning and the end of that. `stats.rs`: counts. `clock.rs`: time. `limits.rs`: open files, lost connections.
 //! - `moving/`: moving from Redis and to it.
 //! - `decoders.rs`: everything that reads foreign bytes, for fuzzing.
 //!
@@ -97,12 +99,15 @@ mod monitor;
 pub mod moving;
 mod outgoing;
 mod pause;
+mod ranges;
 mod recovery;
 mod reports;
 mod resp;
 mod script;
 mod server;
 mod session;
+mod shard;
+mod start;
 mod stats;
 mod stop;
 mod stream;
@@ -113,19 +118,15 @@ mod transfer;
 mod turn;
 mod usage;
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_crdt::NodeName;
 use quipu_site::folder::OpenError;
-use quipu_site::{Settings, Site};
 use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local, yield_now};
 use tokio::time::MissedTickBehavior;
@@ -135,10 +136,12 @@ pub use http::Http;
 pub use journal::SharedLog;
 pub use quipu_site::folder::{Lost, Repaired};
 pub use quipu_store::Policy;
+pub use ranges::{Holding, Range, numbers, slot};
 pub use recovery::repair;
 pub use reports::Level;
 use reports::Reports;
 use server::Server;
+use shard::Handle;
 pub use tls::{Need, Tls, connect, unreadable};
 
 /// Interval of the periodic work.
@@ -289,7 +292,7 @@ impl std::error::Error for StartError {}
 /// # Errors
 /// [`StartError`] if the server cannot start, or cannot save its latest changes.
 pub fn serve(
-    config: Config,
+    mut config: Config,
     ready: impl FnOnce(&Ready),
     tell: impl Fn(Level, String) + 'static,
 ) -> Result<(), StartError> {
@@ -305,110 +308,89 @@ pub fn serve(
         let reason = "`log` needs the address of a log that all sites share (--log)";
         return Err(StartError::Setting { name: "fsync".to_owned(), reason });
     }
+    if config.log.as_ref().is_some_and(|log| log.only_reads) {
+        if config.alone || config.former == Former::Leaves {
+            let reason = "this server does not change the cluster: leave out --alone and --rename";
+            return Err(StartError::Setting { name: "read-only".to_owned(), reason });
+        }
+        // Everything is in the log already.
+        config.fsync = Fsync::No;
+    }
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Runtime)?;
-    LocalSet::new().block_on(&runtime, run(config, ready, Box::new(tell)))
+    LocalSet::new().block_on(&runtime, run(config, ready, Rc::new(tell)))
 }
 
 async fn run(
     mut config: Config,
     ready: impl FnOnce(&Ready),
-    tell: Box<dyn Fn(Level, String)>,
+    tell: Rc<dyn Fn(Level, String)>,
 ) -> Result<(), StartError> {
     let startup = config.allocated.map_or(0, |allocated| allocated());
     let keys = config.tls.load().map_err(StartError::Tls)?;
     let (listeners, port) = listen::listen(&config).await?;
     let (entrances, http) = config.http.listen(keys.acceptor.is_some()).await?;
-    let recovery::Recovered { mut folder, log, site, former, lock, has_open_metrics, mut notes } =
-        recovery::recover(&config, fastrand::u64(..))?;
+    let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
     if clients < config.max_clients {
         notes.push(format!("serves at most {clients} clients, because the system allows no more open files"));
         config.max_clients = clients;
     }
-    folder.store.set_time(clock::wall());
-    folder.store.set_policy(config.policy, config.samples);
-    let mut machine = Site::open(folder, settings(&config, port, &site), fastrand::u64(..));
-    if config.alone && machine.members().len() > 1 {
-        machine.leave(fastrand::u64(1..));
+    let more = std::mem::take(&mut config.more);
+    let held = config.ranges.as_ref().map_or_else(|| vec![0], |holding| holding.own().to_vec());
+    let (mut server, mut begun) = (None, Vec::new());
+    for range in held {
+        let reports = Reports::new(Rc::clone(&tell), config.level);
+        let reports = if config.ranges.is_some() { reports.of_range(range) } else { reports };
+        let opened = start::open(&config, port, range, reports)?;
+        notes.extend(opened.notes);
+        let server = match &mut server {
+            None => server.insert(Server::new(config.clone(), port, opened.shard)),
+            Some(server) => {
+                server.add(opened.shard);
+                server.enter(range);
+                server
+            }
+        };
+        (server.startup, server.keys) = (startup, keys.clone());
+        server.has_open_metrics |= opened.has_open_metrics;
+        start::prepare(server, &more, opened.is_renamed).await?;
+        begun.push((range, opened.addresses));
     }
-    let renamed = former.filter(|former| {
-        let was_member = machine.members().contains_key(NodeName::new(former).as_str());
-        if was_member && config.former == Former::StaysWithWarning {
-            notes.push(format!(
-                "the folder is that of {former}, which stays a member: --rename replaces it by {site}, --beside keeps both"
-            ));
-        }
-        config.former == Former::Leaves
-    });
-    if let Some(former) = &renamed {
-        // It is not linked yet.
-        let _ = machine.forget(former);
-    }
-    let (dials, addresses) = mpsc::unbounded_channel();
-    let (data, more) = (config.data.clone(), std::mem::take(&mut config.more));
-    let reports = Reports::new(tell, config.level);
-    let mut server = Server::new(config, port, machine, log, reports, dials);
-    (server.startup, server.keys) = (startup, keys);
-    server.has_open_metrics = has_open_metrics;
-    commands::set_all(&mut server, &more)?;
-    if renamed.is_some() {
-        server.commit();
-        if !server.log.disk().finish().await {
-            return Err(server.unsaved());
-        }
-        recovery::save_name(&data, &site)?;
-    }
-    // Some changes of the log are only applied now. Clients must find them.
-    server.tick();
-    server.load_new_users().map_err(StartError::Users)?;
+    let Some(mut server) = server else { return Ok(()) };
+    let site = server.site.name().as_str().to_owned();
     let others = server.site.members().into_keys().filter(|name| *name != site).collect();
     let signal = stop::signal();
     ready(&Ready { site, port, others, notes, http });
-    let server = Rc::new(RefCell::new(server));
+    let server = Handle::new(server);
     for (listener, is_encrypted) in listeners {
         spawn_local(listen::accept_all(Rc::clone(&server), listener, is_encrypted));
     }
     for entrance in entrances {
         spawn_local(entrance.accept_all(Rc::clone(&server)));
     }
-    spawn_duties(&server);
-    spawn_local(link::dial_all(Rc::clone(&server), addresses));
-    stop::wait(&server, signal).await;
-    let disk = server.borrow().log.disk().clone();
-    let is_saved = disk.finish().await;
-    drop(lock);
-    if is_saved { Ok(()) } else { Err(server.borrow().unsaved()) }
+    for (range, addresses) in begun {
+        start::begin(&server, range, addresses);
+    }
+    spawn_local(tls::watch_files(Rc::clone(&server)));
+    spawn_local(ranges::relay_all(Rc::clone(&server)));
+    spawn_local(ranges::follow_wishes(Rc::clone(&server)));
+    stop::wait(&server, signal).await
 }
 
-/// Begins the work that follows from time and from what clients do.
-fn spawn_duties(server: &Rc<RefCell<Server>>) {
+/// Begins the work of a shard that follows from time and from what clients do.
+fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>) {
     spawn_local(commit_all(Rc::clone(server)));
     spawn_local(release_all(Rc::clone(server)));
     spawn_local(tick_all(Rc::clone(server)));
     spawn_local(eviction::make_room(Rc::clone(server)));
     spawn_local(moving::save_all(Rc::clone(server)));
-    spawn_local(tls::watch_files(Rc::clone(server)));
     spawn_local(journal::serve(Rc::clone(server)));
-}
-
-/// Returns the settings of the site's machine.
-fn settings(config: &Config, port: u16, site: &str) -> Settings {
-    let direct = config.address(port);
-    Settings {
-        address: if config.log.is_some() { SharedLog::address_of(site, &direct) } else { direct },
-        peers: config.peers.clone(),
-        cluster: NonZeroU64::new(fastrand::u64(1..))
-            .filter(|_| config.peers.is_empty() && config.log.is_none()),
-        copy_after: COPY_AFTER,
-        copy_every: COPY_EVERY,
-        piece: PIECE,
-        format: quipu_store::FORMAT,
-    }
+    spawn_local(link::dial_all(Rc::clone(server), addresses));
 }
 
 /// Commits the changes of each turn as one frame, and makes copies in pieces.
-async fn commit_all(server: Rc<RefCell<Server>>) {
+async fn commit_all(server: Rc<Handle>) {
     let changed = Rc::clone(&server.borrow().changed);
     loop {
         changed.notified().await;
@@ -431,7 +413,7 @@ async fn commit_all(server: Rc<RefCell<Server>>) {
 }
 
 /// Sends replies when the disk's thread has written what they depend on.
-async fn release_all(server: Rc<RefCell<Server>>) {
+async fn release_all(server: Rc<Handle>) {
     let mut progress = server.borrow().log.disk().progress();
     // The thread ends only with the process.
     while progress.changed().await.is_ok() {
@@ -446,7 +428,7 @@ async fn release_all(server: Rc<RefCell<Server>>) {
     }
 }
 
-async fn tick_all(server: Rc<RefCell<Server>>) {
+async fn tick_all(server: Rc<Handle>) {
     let mut ticks = tokio::time::interval(TICK);
     // After a long tick, others would follow at once, and clients and links would have to wait for all of them.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

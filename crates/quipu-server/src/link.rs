@@ -3,7 +3,6 @@
 //! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know the
 //! cluster's secret without revealing it.
 
-use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,7 +23,8 @@ use crate::hello::{COMMAND, proof};
 use crate::journal::{self, SharedLog};
 use crate::resp::Writer;
 use crate::script;
-use crate::server::{Link, Post, Server};
+use crate::server::{Link, Post};
+use crate::shard::Handle;
 use crate::stream::{ReadEnd, Session, WriteEnd, encrypted, plain};
 use crate::subscribers::Subscribers;
 use crate::tls::{Need, name_of};
@@ -37,7 +37,7 @@ const LONGEST: usize = 1 << 30;
 const STRANGERS_LONGEST: usize = 16 << 10;
 
 /// Most published messages that may wait for a link.
-const POSTS: usize = 10_000;
+pub(crate) const POSTS: usize = 10_000;
 
 /// Approximate number of bytes that a link is given at a time.
 const BATCH: usize = 256 << 10;
@@ -87,7 +87,7 @@ impl Way {
 
 /// Accepts the link of a site that has connected and sent `hello`.
 pub(crate) async fn accept(
-    server: Rc<RefCell<Server>>,
+    server: Rc<Handle>,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
     way: Way,
@@ -121,7 +121,7 @@ pub(crate) async fn accept(
 }
 
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
-async fn dial(server: Rc<RefCell<Server>>, address: &str) -> io::Result<()> {
+async fn dial(server: Rc<Handle>, address: &str) -> io::Result<()> {
     let ours = server.borrow_mut().site.hello(fastrand::u128(..), Vec::new());
     let on_log = SharedLog::parse(address);
     if let Some((site, _)) = on_log.filter(|_| server.borrow().config.log.is_some()) {
@@ -141,7 +141,7 @@ async fn dial(server: Rc<RefCell<Server>>, address: &str) -> io::Result<()> {
 
 /// Exchanges proofs with a site that has received this one's first message, and stays linked until one end stops.
 async fn greet(
-    server: Rc<RefCell<Server>>,
+    server: Rc<Handle>,
     address: &str,
     (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
     way: Way,
@@ -169,7 +169,7 @@ async fn greet(
 }
 
 /// Connects to a site, with TLS if that is wanted. If it is optional, a site that has no TLS yet gets a plain connection.
-async fn connect(server: &Rc<RefCell<Server>>, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
+pub(crate) async fn connect(server: &Rc<Handle>, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
     let (connector, rule) = {
         let server = server.borrow();
         (server.keys.connector.clone(), server.config.tls.cluster)
@@ -196,7 +196,7 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
 }
 
 /// Returns the cluster's secret as the other site reads it from a settings file.
-fn secret(server: &Rc<RefCell<Server>>, theirs: &Hello) -> Option<String> {
+fn secret(server: &Rc<Handle>, theirs: &Hello) -> Option<String> {
     let Config { secret, earlier, .. } = &server.borrow().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
     earlier.secret.clone().filter(|_| is_first_release).or_else(|| secret.clone())
@@ -204,14 +204,19 @@ fn secret(server: &Rc<RefCell<Server>>, theirs: &Hello) -> Option<String> {
 
 /// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.
 async fn run(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
     way: Way,
     theirs: &Hello,
 ) {
     let (name, begin) = (NodeName::new(&theirs.site), instant());
-    let linked = server.borrow_mut().site.link(theirs);
+    let mut linked = server.borrow_mut().site.link(theirs);
+    if linked.is_err() && matches!(way, Way::Log) {
+        // The link of an earlier process that was killed ends with the next report to it.
+        sleep(3 * REPORT_EVERY).await;
+        linked = server.borrow_mut().site.link(theirs);
+    }
     let result = match linked {
         Ok(false) => return,
         Ok(true) => {
@@ -268,7 +273,7 @@ pub(crate) fn error(reason: Reason) -> io::Error {
 
 /// Offers room to the site's machine, and sends its messages and those that clients have published.
 async fn write_all(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     writer: &mut (impl AsyncWrite + Unpin),
     name: NodeName,
     mut posts: mpsc::Receiver<Post>,
@@ -313,7 +318,7 @@ async fn write_all(
 }
 
 async fn read_all(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     reader: &mut (impl AsyncRead + Unpin),
     name: NodeName,
 ) -> io::Result<()> {
@@ -338,18 +343,20 @@ async fn read_all(
 }
 
 /// Waits until no script is paused: the store must not change before its end.
-pub(crate) async fn wait_for_script(server: &Rc<RefCell<Server>>) {
+pub(crate) async fn wait_for_script(server: &Rc<Handle>) {
     while server.borrow().has_script() {
         sleep(script::PAUSE).await;
     }
 }
 
 /// Connects to the sites that the machine asks for.
-pub(crate) async fn dial_all(server: Rc<RefCell<Server>>, mut addresses: mpsc::UnboundedReceiver<String>) {
+pub(crate) async fn dial_all(server: Rc<Handle>, mut addresses: mpsc::UnboundedReceiver<String>) {
     while let Some(address) = addresses.recv().await {
         let server = Rc::clone(&server);
         tokio::task::spawn_local(async move {
-            if let Err(error) = dial(Rc::clone(&server), &address).await {
+            if let Err(error) = dial(Rc::clone(&server), &address).await
+                && !server.borrow().awaits_link(&address, &error)
+            {
                 server.borrow_mut().reports.state(SharedLog::shown(&address), &error.to_string());
             }
         });

@@ -1,6 +1,5 @@
 //! New connections.
 
-use std::cell::RefCell;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -11,7 +10,8 @@ use tokio::time::sleep;
 
 use crate::acl::DEFAULT;
 use crate::reports::Level;
-use crate::server::{Client, Server};
+use crate::server::Client;
+use crate::shard::Handle;
 use crate::{Config, StartError, TICK, client};
 
 /// Number of further ports that are tried if the requested one is in use.
@@ -61,7 +61,7 @@ async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListen
     Ok((listeners, port))
 }
 
-pub(crate) async fn accept_all(server: Rc<RefCell<Server>>, listener: TcpListener, is_encrypted: bool) {
+pub(crate) async fn accept_all(server: Rc<Handle>, listener: TcpListener, is_encrypted: bool) {
     loop {
         let Ok((socket, address)) = listener.accept().await else {
             // The process is out of file descriptors. Some will soon be free again.
@@ -82,7 +82,7 @@ pub(crate) async fn accept_all(server: Rc<RefCell<Server>>, listener: TcpListene
 
 /// Registers a client. Returns the error if there are too many.
 pub(crate) fn admit(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     socket: &TcpStream,
     address: SocketAddr,
 ) -> Result<Rc<Client>, &'static str> {

@@ -1,5 +1,6 @@
 //! The metrics for Prometheus.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
@@ -9,6 +10,7 @@ use quipu_store::Policy;
 use crate::footprint::used_memory;
 use crate::info::processor_time;
 use crate::server::{Client, Server};
+use crate::shard::Shard;
 
 /// The answer to scrapers on other machines.
 const MOVED: &str = "The metrics are not on this port for other machines.\n\
@@ -35,15 +37,29 @@ const BUCKETS: i32 = 11;
 
 /// Returns all metrics as text.
 pub(crate) fn text(server: &mut Server) -> String {
+    server.usage.settle();
     let mut text = String::new();
-    let (end, lookups) = (server.log.end(), server.site.store.lookups());
+    let lookups = server.lookups();
+    let size = |shard: &Shard| shard.log.end() - shard.log.begin();
+    let is_writable = server.shards().all(|shard| shard.log.disk().problem().is_none());
+    let is_ready = !server.shards().any(|shard| shard.site.is_loading());
     for (name, kind, help, value) in [
         ("quipu_commands_total", "counter", "Commands executed", server.stats.commands),
         ("quipu_connections_total", "counter", "Connections accepted", server.stats.connections),
         ("quipu_connections_refused_total", "counter", "Connections refused", server.stats.refused),
         ("quipu_connected_clients", "gauge", "Clients connected now", server.clients.len() as u64),
-        ("quipu_blocked_clients", "gauge", "Clients that wait for an element", server.blocked.len() as u64),
-        ("quipu_keys", "gauge", "Keys that clients can see", server.site.store.len() as u64),
+        (
+            "quipu_blocked_clients",
+            "gauge",
+            "Clients that wait for an element",
+            server.sum(|shard| shard.blocked.len() as u64),
+        ),
+        (
+            "quipu_keys",
+            "gauge",
+            "Keys that clients can see",
+            server.sum(|shard| shard.site.store.len() as u64),
+        ),
         ("quipu_memory_bytes", "gauge", "Memory in use", used_memory(server)),
         ("quipu_memory_limit_bytes", "gauge", "Memory that may be used, or 0", server.config.max_memory),
         ("quipu_keys_found_total", "counter", "Keys that reading commands have found", lookups.found),
@@ -59,19 +75,9 @@ pub(crate) fn text(server: &mut Server) -> String {
         ("quipu_input_bytes_total", "counter", "Bytes of commands", server.stats.input),
         ("quipu_output_bytes_total", "counter", "Bytes of replies", server.stats.output),
         ("quipu_errors_total", "counter", "Replies that are errors", server.usage.errors()),
-        ("quipu_log_bytes", "gauge", "Size of the log on disk", end - server.log.begin()),
-        (
-            "quipu_log_writable",
-            "gauge",
-            "1 if the log can be written",
-            u64::from(server.log.disk().problem().is_none()),
-        ),
-        (
-            "quipu_ready",
-            "gauge",
-            "0 while the site receives its content",
-            u64::from(!server.site.is_loading()),
-        ),
+        ("quipu_log_bytes", "gauge", "Size of the log on disk", server.sum(size)),
+        ("quipu_log_writable", "gauge", "1 if the log can be written", u64::from(is_writable)),
+        ("quipu_ready", "gauge", "0 while the site receives its content", u64::from(is_ready)),
     ] {
         head(&mut text, name, kind, help);
         let _ = writeln!(text, "{name} {value}");
@@ -86,22 +92,27 @@ pub(crate) fn text(server: &mut Server) -> String {
     let _ = writeln!(text, "quipu_main_thread_seconds_total {time:.2}");
     calls(server, &mut text);
     durations(server, &mut text);
+    links(server, &mut text);
+    text
+}
+
+/// Writes the state of the other sites, and of the log that all share.
+fn links(server: &mut Server, text: &mut String) {
     let members = members(server);
-    head(&mut text, "quipu_peer_up", "gauge", "1 if the site is linked");
+    head(text, "quipu_peer_up", "gauge", "1 if the site is linked");
     for Member { site, is_up, .. } in &members {
         let _ = writeln!(text, "quipu_peer_up{{site=\"{site}\"}} {}", u8::from(*is_up));
     }
-    head(&mut text, "quipu_peer_lag_bytes", "gauge", "Bytes of the log that a site has not confirmed");
+    head(text, "quipu_peer_lag_bytes", "gauge", "Bytes of the log that a site has not confirmed");
     for Member { site, lag, .. } in &members {
         let _ = writeln!(text, "quipu_peer_lag_bytes{{site=\"{site}\"}} {lag}");
     }
     if let Some((is_up, lag)) = server.shared_log() {
-        head(&mut text, "quipu_shared_log_up", "gauge", "1 if the log that all sites share can be reached");
+        head(text, "quipu_shared_log_up", "gauge", "1 if the log that all sites share can be reached");
         let _ = writeln!(text, "quipu_shared_log_up {}", u8::from(is_up));
-        head(&mut text, "quipu_shared_log_lag_bytes", "gauge", "Bytes of the log that the shared one lacks");
+        head(text, "quipu_shared_log_lag_bytes", "gauge", "Bytes of the log that the shared one lacks");
         let _ = writeln!(text, "quipu_shared_log_lag_bytes {lag}");
     }
-    text
 }
 
 /// Writes the number of calls of each command, and their time.
@@ -149,15 +160,22 @@ struct Member {
     lag: u64,
 }
 
+/// Returns the other sites. Of several ranges, the worst state counts.
 fn members(server: &mut Server) -> Vec<Member> {
-    let (begin, end, own) = (server.log.begin(), server.log.end(), server.site.name());
-    let names = server.site.members().into_keys().filter(|name| name != own.as_str());
-    let peer = |name: String| {
-        let peer = server.site.peer(name.as_str().into());
-        let known = peer.map_or(begin, |peer| peer.known().max(begin));
-        Member { site: escaped(&name), is_up: peer.is_some_and(Peer::is_linked), lag: end - known.min(end) }
-    };
-    names.map(peer).collect()
+    let mut all: BTreeMap<String, Member> = BTreeMap::new();
+    // A server that only reads needs no links.
+    for shard in server.shards_mut().filter(|shard| !shard.site.only_reads()) {
+        let (begin, end, own) = (shard.log.begin(), shard.log.end(), shard.site.name());
+        for name in shard.site.members().into_keys().filter(|name| name != own.as_str()) {
+            let peer = shard.site.peer(name.as_str().into());
+            let known = peer.map_or(begin, |peer| peer.known().max(begin));
+            let (is_up, lag) = (peer.is_some_and(Peer::is_linked), end - known.min(end));
+            let new = || Member { site: escaped(&name), is_up, lag };
+            let member = all.entry(name.clone()).or_insert_with(new);
+            (member.is_up, member.lag) = (member.is_up && is_up, member.lag.max(lag));
+        }
+    }
+    all.into_values().collect()
 }
 
 /// Escapes the value of a label.

@@ -15,12 +15,15 @@ use crate::config::Fsync;
 use crate::server::Server;
 use crate::stream::WriteEnd;
 
+/// Most room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
+const ROOM: usize = 16 << 10;
+
 /// The sending half of a client's connection.
 pub(crate) struct Outgoing {
     socket: WriteEnd,
     bytes: RefCell<Vec<u8>>,
-    /// True while the bytes wait for the log.
-    is_held: Cell<bool>,
+    /// Number of logs that the bytes wait for.
+    holds: Cell<usize>,
     released: Notify,
     outbox: Outbox,
 }
@@ -36,8 +39,8 @@ pub(crate) struct Held {
 
 impl Outgoing {
     pub(crate) fn new(socket: WriteEnd, outbox: Outbox) -> Self {
-        let (bytes, is_held) = (RefCell::default(), Cell::default());
-        Self { socket, bytes, is_held, released: Notify::new(), outbox }
+        let (bytes, holds) = (RefCell::default(), Cell::default());
+        Self { socket, bytes, holds, released: Notify::new(), outbox }
     }
 
     /// Returns the socket, for a connection that turns out to be a link.
@@ -52,12 +55,12 @@ impl Outgoing {
 
     /// Returns true if everything was sent.
     pub(crate) fn is_done(&self) -> bool {
-        !self.is_held.get() && self.bytes.borrow().is_empty() && self.socket.is_flushed()
+        self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
     }
 
     /// Waits until the replies no longer wait for the log.
     pub(crate) async fn released(&self) {
-        while self.is_held.get() {
+        while self.holds.get() > 0 {
             self.released.notified().await;
         }
     }
@@ -81,7 +84,10 @@ impl Outgoing {
     fn send(&self) -> io::Result<()> {
         let mut bytes = self.bytes.borrow_mut();
         match self.socket.try_write(&bytes) {
-            Ok(sent) if sent == bytes.len() => bytes.clear(),
+            Ok(sent) if sent == bytes.len() => {
+                bytes.clear();
+                bytes.shrink_to(ROOM);
+            }
             Ok(sent) => _ = bytes.drain(..sent),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
@@ -89,9 +95,18 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Sends what the operating system accepts, and leaves the rest to the connection's task.
-    fn release(&self) {
-        self.is_held.set(false);
+    /// Makes the bytes wait until one more call of [`Outgoing::release`].
+    pub(crate) fn hold(&self) {
+        self.holds.update(|holds| holds + 1);
+    }
+
+    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait for several logs wait for
+    /// the last call.
+    pub(crate) fn release(&self) {
+        self.holds.update(|holds| holds.saturating_sub(1));
+        if self.holds.get() > 0 {
+            return;
+        }
         // After an error the connection's task finds the same one.
         if self.send().is_err() || !self.is_done() {
             // The receiver is gone if the connection has ended.
@@ -106,13 +121,21 @@ impl Server {
     /// the operating system, which keeps it if the process is killed. With `--fsync always`, replies to reads wait as
     /// well, because they can show changes of other clients. `--fsync log` does the same with the log that all sites share. A sale from a stock is always on disk before the reply.
     pub(crate) fn reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) {
-        if matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.log.disk().written() {
-            outgoing.is_held.set(true);
-            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote });
-            self.changed.notify_one();
-        } else {
+        if !self.hold_reply(outgoing, wrote) {
             outgoing.release();
         }
+    }
+
+    /// Makes replies wait for the log of the entered shard. Returns false if they need not.
+    pub(crate) fn hold_reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) -> bool {
+        let must_wait =
+            matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.log.disk().written();
+        if must_wait {
+            outgoing.hold();
+            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote });
+            self.changed.notify_one();
+        }
+        must_wait
     }
 
     /// Notes that everything before the log's end was committed, and sends the replies that waited for it.

@@ -39,8 +39,7 @@ pub(crate) struct Recovered {
 }
 
 /// Reads the data folder, or creates it.
-pub(crate) fn recover(config: &Config, life: u64) -> Result<Recovered, StartError> {
-    let dir = &config.data;
+pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovered, StartError> {
     let failed = |path: &Path| {
         let path = path.to_path_buf();
         move |error: io::Error| StartError::Data { path, error }
@@ -48,13 +47,13 @@ pub(crate) fn recover(config: &Config, life: u64) -> Result<Recovered, StartErro
     fs::create_dir_all(dir).map_err(failed(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
-    let files = Folder(dir.clone());
+    let files = Folder(dir.to_path_buf());
     let (site, former) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), life);
-    let unreadable = |error| StartError::Folder { path: dir.clone(), error };
+    let unreadable = |error| StartError::Folder { path: dir.to_path_buf(), error };
     let Found { mut content, tail, lacks_copy, mut notes } = open(&files, me, life).map_err(unreadable)?;
     if lacks_copy && config.peers.is_empty() {
-        return Err(StartError::LacksCopy(dir.clone()));
+        return Err(StartError::LacksCopy(dir.to_path_buf()));
     }
     if has_open_metrics && !config.is_local() {
         notes.push(WARNING.to_owned());

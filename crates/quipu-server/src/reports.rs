@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::rc::Rc;
 use std::str::FromStr;
 
 use quipu_site::IN_SYNC;
@@ -45,9 +46,11 @@ impl fmt::Display for Level {
 
 /// Reports each state once, although every attempt to link finds the same problem again.
 pub(crate) struct Reports {
-    tell: Box<dyn Fn(Level, String)>,
+    tell: Rc<dyn Fn(Level, String)>,
     /// The least level of a message.
     pub(crate) level: Level,
+    /// The beginning of each message, if there are several ranges.
+    name: String,
     /// The latest state of the link to each site or address.
     latest: BTreeMap<String, String>,
     /// True after a message that the log cannot be written.
@@ -55,14 +58,19 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    pub(crate) fn new(tell: Box<dyn Fn(Level, String)>, level: Level) -> Self {
-        Self { tell, level, latest: BTreeMap::new(), has_problem: false }
+    pub(crate) fn new(tell: Rc<dyn Fn(Level, String)>, level: Level) -> Self {
+        Self { tell, level, name: String::new(), latest: BTreeMap::new(), has_problem: false }
+    }
+
+    /// Returns the reports about a range.
+    pub(crate) fn of_range(&self, range: u16) -> Self {
+        Self { name: format!("range {range}: "), ..Self::new(Rc::clone(&self.tell), self.level) }
     }
 
     /// Writes a message, unless its level is too low.
     pub(crate) fn tell(&self, level: Level, text: impl Into<String>) {
         if level >= self.level {
-            (self.tell)(level, text.into());
+            (self.tell)(level, format!("{}{}", self.name, text.into()));
         }
     }
 
@@ -115,7 +123,7 @@ mod tests {
         let told = Rc::new(RefCell::new(Vec::new()));
         let copy = Rc::clone(&told);
         let tell = move |level, text| copy.borrow_mut().push(format!("{level}: {text}"));
-        let mut reports = Reports::new(Box::new(tell), Level::Warning);
+        let mut reports = Reports::new(Rc::new(tell), Level::Warning);
         for reason in ["refused", "refused", "closed"] {
             reports.state("oslo", reason);
         }

@@ -10,6 +10,7 @@ use quipu_store::{Caller, Command, Output, Script, Store};
 use crate::acl::Occasion;
 use crate::clock;
 use crate::commands::Known;
+use crate::ranges::IN_SCRIPT;
 use crate::server::Server;
 use crate::session::{After, Session};
 
@@ -124,6 +125,9 @@ impl Caller for Client<'_> {
             return out.error(&problem);
         }
         let server = &mut *self.server;
+        if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), words)) {
+            return out.error(IN_SCRIPT);
+        }
         if let Some(problem) = server.refusal(command.writes, command.grows) {
             return out.error(&problem);
         }

@@ -4,13 +4,13 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, CopyStep, Effect, Input, Log, Outcome, Reason, Refusal, Site, Task};
+use quipu_site::{CopyStep, Effect, Input, Log, READERS, Reason, Refusal, Site};
 use quipu_store::RESERVED;
-use tokio::sync::mpsc::{Sender, UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
+use tokio::sync::mpsc::{Sender, UnboundedSender};
 
 use crate::StartError;
 use crate::acl::Acl;
@@ -19,17 +19,15 @@ use crate::clock::{self, now};
 use crate::commands::SlowLog;
 use crate::config::Config;
 use crate::events::Events;
-use crate::eviction::Eviction;
 use crate::housekeeping::Chore;
-use crate::journal::Session;
 use crate::latency::Latency;
 use crate::link;
 use crate::log::FileLog;
-use crate::moving::{Following, Saves};
-use crate::outgoing::Held;
+use crate::moving::Following;
 use crate::pause::Pause;
-use crate::reports::Reports;
+use crate::ranges::Ranges;
 use crate::script::Running;
+use crate::shard::Shard;
 use crate::stats::Stats;
 use crate::subscribers::Subscribers;
 use crate::tls::Keys;
@@ -39,15 +37,20 @@ use crate::usage::Usage;
 
 /// The state that all connections share. Only one thread uses it.
 pub(crate) struct Server {
+    /// The shard that commands use now.
+    pub(crate) shard: Box<Shard>,
+    /// Those of other ranges.
+    pub(crate) others: Vec<Box<Shard>>,
+    /// The ranges of all shards, in the order in which this server has got them.
+    pub(crate) order: Vec<u16>,
     pub(crate) config: Config,
     pub(crate) port: u16,
+    /// The ranges over which the keys are spread, if they are.
+    pub(crate) ranges: Option<Ranges>,
     pub(crate) acl: Acl,
     pub(crate) keys: Keys,
     /// True if the port answers scrapers on other machines.
     pub(crate) has_open_metrics: bool,
-    /// The keyspace and its replication.
-    pub(crate) site: Site,
-    pub(crate) log: FileLog,
     pub(crate) channels: Channels,
     pub(crate) clients: BTreeMap<u64, Rc<Client>>,
     /// The id of the newest client.
@@ -62,47 +65,21 @@ pub(crate) struct Server {
     /// Time for which commands wait for a script before they are refused, in milliseconds.
     pub(crate) patience: u64,
     pub(crate) pause: Option<Pause>,
-    pub(crate) eviction: Eviction,
     /// The names of the settings that clients have changed.
     pub(crate) changed_settings: BTreeSet<String>,
     /// Changed settings that have no effect.
     pub(crate) tuning: BTreeMap<&'static str, String>,
-    /// The connections to other sites.
-    pub(crate) links: BTreeMap<NodeName, Link>,
-    /// The addresses of sites to connect to.
-    pub(crate) dials: UnboundedSender<String>,
-    /// Requests to the engine of the journal, and the other end for the task that carries them out.
-    asks: UnboundedSender<Ask>,
-    pub(crate) asked: Option<UnboundedReceiver<Ask>>,
-    pub(crate) session: Weak<Session>,
-    /// The buffer for effects of the site's machine.
-    effects: Vec<Effect>,
-    /// Problems of links, for the operator.
-    pub(crate) reports: Reports,
     pub(crate) stats: Stats,
     pub(crate) usage: Usage,
     pub(crate) latency: Latency,
     /// The memory that was allocated before the content was read.
     pub(crate) startup: u64,
-    /// The latest copy whose end the site's machine knows.
-    copied: Option<u64>,
-    /// Wakes the task that commits changes.
-    pub(crate) changed: Rc<Notify>,
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
-    /// Wakes links when there are frames to send or to confirm.
-    pub(crate) news: watch::Sender<u64>,
-    /// Wakes clients that wait for other sites.
-    pub(crate) confirmed: watch::Sender<u64>,
-    /// Replies that wait for the log.
-    pub(crate) held: Vec<Held>,
-    /// The ends of requests for which clients wait.
-    pub(crate) answers: BTreeMap<u64, Outcome>,
-    pub(crate) saves: Saves,
     /// The Redis that this site follows.
     pub(crate) following: Option<Following>,
-    /// The clients that wait for elements, and what they have called, by request.
-    pub(crate) blocked: BTreeMap<u64, (Rc<Client>, Task)>,
+    /// The host and port of a site that accepts writes, if this one only reads.
+    pub(crate) upstream: (String, u16),
 }
 
 /// A connected client, as other connections see it.
@@ -196,25 +173,18 @@ impl Link {
 pub(crate) type Post = (Rc<[u8]>, Rc<[u8]>);
 
 impl Server {
-    pub(crate) fn new(
-        config: Config,
-        port: u16,
-        mut site: Site,
-        log: FileLog,
-        reports: Reports,
-        dials: UnboundedSender<String>,
-    ) -> Self {
-        let ((news, _), (confirmed, _)) = (watch::channel(0), watch::channel(0));
-        let (asks, asked) = unbounded_channel();
-        site.store.remember_ids(1000 * config.remember_ids);
+    pub(crate) fn new(config: Config, port: u16, shard: Shard) -> Self {
+        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, &config, port));
         Self {
+            order: vec![shard.range],
+            shard: Box::new(shard),
+            others: Vec::new(),
             config,
             port,
+            ranges,
             acl: Acl::default(),
             keys: Keys::default(),
             has_open_metrics: false,
-            site,
-            log,
             channels: Channels::default(),
             clients: BTreeMap::new(),
             last_client: 0,
@@ -225,30 +195,15 @@ impl Server {
             script: None,
             patience: 5000,
             pause: None,
-            eviction: Eviction::default(),
             changed_settings: BTreeSet::new(),
             tuning: BTreeMap::new(),
-            links: BTreeMap::new(),
-            dials,
-            asks,
-            asked: Some(asked),
-            session: Weak::new(),
-            effects: Vec::new(),
-            reports,
             stats: Stats::default(),
             usage: Usage::default(),
             latency: Latency::default(),
             startup: 0,
-            copied: None,
-            changed: Rc::new(Notify::new()),
             stop: Rc::new(Notify::new()),
-            news,
-            confirmed,
-            held: Vec::new(),
-            answers: BTreeMap::new(),
-            saves: Saves::default(),
             following: None,
-            blocked: BTreeMap::new(),
+            upstream: (String::new(), 0),
         }
     }
 
@@ -259,7 +214,8 @@ impl Server {
             return;
         }
         let end = self.log.end();
-        self.site.commit(&mut self.log, now());
+        let shard = &mut *self.shard;
+        shard.site.commit(&mut shard.log, now());
         self.tell_stale(None);
         self.tell_followers();
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.log);
@@ -288,7 +244,8 @@ impl Server {
     /// Lets the site's machine act, and carries out the effects.
     pub(crate) fn drive(&mut self, act: impl FnOnce(&mut Site, &mut FileLog, &mut Vec<Effect>)) {
         let (end, mut effects) = (self.log.end(), std::mem::take(&mut self.effects));
-        act(&mut self.site, &mut self.log, &mut effects);
+        let shard = &mut *self.shard;
+        act(&mut shard.site, &mut shard.log, &mut effects);
         self.wake_links(end);
         effects.drain(..).for_each(|effect| self.carry_out(effect));
         self.effects = effects;
@@ -306,6 +263,12 @@ impl Server {
         match effect {
             Effect::Send(name, message) => {
                 self.stats.sent_to_sites += message.len() as u64;
+                if self.site.only_reads() {
+                    return self.ask_site(name, message);
+                }
+                if name.as_str() == READERS {
+                    return self.send_to_readers(message);
+                }
                 if let Some(link) = self.links.get_mut(&name) {
                     // The machine makes no message of 4 GB.
                     link.messages = frame(std::mem::take(&mut link.messages), &message).unwrap_or_default();
@@ -354,7 +317,7 @@ impl Server {
     /// Takes the messages that wait for a site, or returns the reason for which its link ends.
     pub(crate) fn take_messages(&mut self, name: NodeName) -> io::Result<Vec<u8>> {
         self.check_link(name)?;
-        let Some(link) = self.links.get_mut(&name) else { return Ok(Vec::new()) };
+        let Some(link) = self.shard.links.get_mut(&name) else { return Ok(Vec::new()) };
         let messages = std::mem::take(&mut link.messages);
         match link.subscribers.message(&self.channels) {
             Some(message) => frame(messages, &message),
@@ -373,7 +336,9 @@ impl Server {
     #[inline]
     pub(crate) fn refusal(&self, writes: bool, grows: bool) -> Option<String> {
         let refusal = self.site.refusal(grows);
-        if refusal.is_none() && !(writes && (self.log.disk().has_problem() || self.lacks_journal())) {
+        let refuses_writes =
+            || self.log.disk().has_problem() || self.lacks_journal() || self.site.only_reads();
+        if refusal.is_none() && !(writes && refuses_writes()) {
             return None;
         }
         self.explain(refusal)
@@ -386,6 +351,9 @@ impl Server {
                 Some("LOADING this site is receiving the content of its cluster".to_owned())
             }
             Some(Refusal::Full) => Some("OOM command not allowed when used memory > 'maxmemory'.".to_owned()),
+            None if self.site.only_reads() => {
+                Some("READONLY You can't write against a read only replica.".to_owned())
+            }
             None if self.lacks_journal() => Some(
                 "MISCONF the log of the sites cannot be reached: writes are refused until it can (fsync log)"
                     .to_owned(),
@@ -401,6 +369,9 @@ impl Server {
 
     /// Sends a message to all linked sites. A site that does not keep up misses it.
     pub(crate) fn publish_elsewhere(&self, channel: &[u8], payload: &[u8]) {
+        if self.config.log.is_some() && self.ranges.is_none() {
+            self.publish_to_readers(channel, payload);
+        }
         if !self.links.is_empty() {
             let post: Post = (channel.into(), payload.into());
             self.links.values().for_each(|link| _ = link.posts.try_send(post.clone()));
@@ -420,9 +391,12 @@ impl Server {
             return;
         }
         self.free_remains();
-        self.follow_users();
-        self.watch_following();
-        self.stats.measure(clock::steady());
+        self.is_current |= !self.site.is_loading() && self.site.known_to_journal().is_some();
+        if self.is_first() {
+            self.follow_users();
+            self.watch_following();
+            self.stats.measure(clock::steady());
+        }
         self.measure_memory();
         let disk = self.log.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
@@ -472,6 +446,7 @@ impl Server {
     /// Frees the frames in memory that all linked sites have. Others receive them from the log's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        self.log.free_frames(linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX));
+        let needed = linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX);
+        self.log.free_frames(needed);
     }
 }

@@ -10,6 +10,7 @@ use crate::acl::{DEFAULT, Occasion};
 use crate::channels::{Message, Outbox, Subscriptions};
 use crate::commands::{self, Known, Transaction};
 use crate::goal::Goal;
+use crate::ranges::Touched;
 use crate::resp::Writer;
 use crate::server::{Client, Server};
 use crate::{clock, monitor};
@@ -69,6 +70,10 @@ pub(crate) struct Session {
     pub(crate) reads_here: bool,
     /// False for a client over HTTP, which gets only replies.
     pub(crate) gets_messages: bool,
+    /// The range of the shard that the client uses.
+    pub(crate) range: u16,
+    /// Other shards on which the replies depend that are not handed over yet.
+    pub(crate) touched: Vec<Touched>,
     /// True after `PSYNC`, which only replicas call.
     pub(crate) is_replica: bool,
     /// The last command, if it was one of the store, and its name as the client wrote it.
@@ -77,7 +82,12 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn new(outbox: Outbox, messages: UnboundedReceiver<Message>, is_authorized: bool) -> Self {
+    pub(crate) fn new(
+        outbox: Outbox,
+        messages: UnboundedReceiver<Message>,
+        is_authorized: bool,
+        range: u16,
+    ) -> Self {
         Self {
             client: Rc::clone(&outbox.client),
             out: Writer::default(),
@@ -95,6 +105,8 @@ impl Session {
             asked: None,
             reads_here: false,
             gets_messages: true,
+            range,
+            touched: Vec::new(),
             is_replica: false,
             last: None,
             spelling: Vec::new(),
@@ -143,7 +155,7 @@ impl Session {
             } else {
                 self.refuse(server, command, "ERR QUIPU.FROM is the first command of its transaction");
             }
-        } else {
+        } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
             self.run(server, command, words);
         }
         std::mem::take(&mut self.after)
@@ -205,9 +217,17 @@ impl Session {
         if command.has_reserved_key(words) {
             return Err("ERR this key is reserved for the server".to_owned());
         }
+        if server.ranges.is_some()
+            && let Some(problem) = server.misplaced(&self.client, command, words)
+        {
+            return Err(problem);
+        }
         match command {
             Known::Store(command) => match server.refusal(command.writes, command.grows) {
-                Some(_) if command.only_asks(words) => server.refusal(false, false).map_or(Ok(()), Err),
+                // A script fails at its first write.
+                Some(_) if command.only_asks(words) || server.site.only_reads() && command.is_script() => {
+                    server.refusal(false, false).map_or(Ok(()), Err)
+                }
                 refusal => refusal.map_or(Ok(()), Err),
             },
             Known::Server(_) if command.is(commands::READY) => {
@@ -217,15 +237,27 @@ impl Session {
         }
     }
 
-    /// Executes a command that was checked.
+    /// Executes a command that was checked, in the entered shard.
     pub(crate) fn run(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
+        let start = self.out.bytes.len();
         let is_timed = server.usage.count(command) || server.slow.measures(command) || server.latency.is_on();
-        let (begin, start) = (is_timed.then(clock::instant), self.out.bytes.len());
-        if server.tracking.is_on()
-            && let Known::Store(known) = command
-        {
-            server.note_reads(self.client.id, self.database, known, words);
+        if is_timed || server.tracking.is_on() || !server.monitors.is_empty() {
+            self.run_observed(server, command, words, is_timed);
+        } else {
+            self.perform(server, command, words);
         }
+        if self.out.bytes.get(start) == Some(&b'-') {
+            server.usage.fail(command);
+            if self.transaction.is_running() {
+                // The reply to EXEC itself is a list.
+                server.usage.note_error(&self.out.bytes[start..]);
+            }
+        }
+    }
+
+    #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
+    #[inline(always)]
+    fn perform(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
         match command {
             Known::Store(known) if known.pauses && known.is_script() => self.run_script(server, known, words),
             // In a transaction, nothing waits.
@@ -255,6 +287,17 @@ impl Session {
             }
             Known::Server(known) => known.run(server, self, words),
         }
+    }
+
+    /// Executes a command for those who measure it, or follow keys or commands.
+    fn run_observed(&mut self, server: &mut Server, command: Known, words: &[&[u8]], is_timed: bool) {
+        let begin = is_timed.then(clock::instant);
+        if server.tracking.is_on()
+            && let Known::Store(known) = command
+        {
+            server.note_reads(self.client.id, self.database, known, words);
+        }
+        self.perform(server, command, words);
         if server.tracking.is_on() {
             server.tell_stale(Some(self.client.id));
             let is_over =
@@ -266,13 +309,6 @@ impl Session {
         // After RESET, the client itself is no monitor.
         if !server.monitors.is_empty() && !command.is(commands::UNSEEN) {
             monitor::show(server, self, words);
-        }
-        if self.out.bytes.get(start) == Some(&b'-') {
-            server.usage.fail(command);
-            if self.transaction.is_running() {
-                // The reply to EXEC itself is a list.
-                server.usage.note_error(&self.out.bytes[start..]);
-            }
         }
         if let Some(begin) = begin {
             let took = begin.elapsed();
@@ -317,6 +353,7 @@ impl Session {
 
     /// Resets the session, and removes everything of it from the server except the client's entry.
     pub(crate) fn reset(&mut self, server: &mut Server) {
+        server.enter(self.range);
         self.transaction.end(server);
         self.abandon(server);
         self.reads_here = false;

@@ -96,9 +96,14 @@ impl Server {
         total(self.channels.subscribers_of(false, channel), others)
     }
 
-    /// Publishes a message at all linked sites, and returns the number of receivers.
+    /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
     pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> i64 {
         let receivers = self.channels.publish(channel, payload);
+        if let Some(ranges) = &self.ranges {
+            // As in Redis Cluster, only receivers at this server count.
+            ranges.relay(channel, payload);
+            return total(receivers, std::iter::empty());
+        }
         self.publish_elsewhere(channel, payload);
         total(receivers, self.links.values().map(|link| link.subscribers.receivers_of(channel)))
     }

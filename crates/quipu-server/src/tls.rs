@@ -2,7 +2,6 @@
 //!
 //! They are read again when the files change, so a renewed certificate needs no restart.
 
-use std::cell::RefCell;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -28,6 +27,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::reports::Level;
 use crate::server::Server;
+use crate::shard::Handle;
 
 /// Interval at which the files are compared with what was read.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -297,7 +297,7 @@ impl Server {
 }
 
 /// Reads the certificates again when their files change.
-pub(crate) async fn watch_files(server: Rc<RefCell<Server>>) {
+pub(crate) async fn watch_files(server: Rc<Handle>) {
     let mut seen = server.borrow().config.tls.times();
     loop {
         sleep(LOOK_EVERY).await;

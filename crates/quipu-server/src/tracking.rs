@@ -91,7 +91,13 @@ impl Server {
     /// Begins tracking for a client, or changes its options.
     pub(crate) fn begin_tracking(&mut self, client: u64, mode: Mode) {
         self.tracking.clients.insert(client, mode);
-        self.site.store.report_changes(self.tracking.prefixes().next().is_some());
+        self.report_changes();
+    }
+
+    /// Asks all shards for changed keys, with those that nobody has read if a client follows prefixes.
+    fn report_changes(&mut self) {
+        let all = self.tracking.prefixes().next().is_some();
+        self.shards_mut().for_each(|shard| shard.site.store.report_changes(all));
     }
 
     /// Ends tracking for a client.
@@ -100,9 +106,9 @@ impl Server {
             return;
         }
         if self.tracking.is_on() {
-            self.site.store.report_changes(self.tracking.prefixes().next().is_some());
+            self.report_changes();
         } else {
-            self.site.store.end_reports();
+            self.shards_mut().for_each(|shard| shard.site.store.end_reports());
             self.tracking.changed.clear();
         }
     }
@@ -116,7 +122,7 @@ impl Server {
             Scope::OptOut => !mode.has_choice,
             Scope::Prefixes(_) => false,
         };
-        let store = &mut self.site.store;
+        let store = &mut self.shard.site.store;
         if !is_wanted || command.writes || store.select(database).is_err() {
             return;
         }
@@ -144,6 +150,11 @@ impl Server {
         {
             self.tell_readers(stale, author);
         }
+    }
+
+    /// Tells all clients that their copies are out of date, because this server hears no more about some keys.
+    pub(crate) fn tell_all_stale(&mut self) {
+        self.tell_readers(Stale { all: true, ..Stale::default() }, None);
     }
 
     fn tell_readers(&mut self, stale: Stale, author: Option<u64>) {

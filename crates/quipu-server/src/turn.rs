@@ -43,6 +43,9 @@ impl Stop {
 /// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
 pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
     let (mut at, mut commands) = (0, SmallVec::new());
+    if !server.enter(session.range) {
+        session.lose_shard(server);
+    }
     while at < input.len() {
         if at >= SHARE {
             return (at, Stop::Full);
@@ -58,13 +61,15 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             at += length;
         }
         let word = |words: &Words<'a>, index| words.get(index).copied().unwrap_or_default();
-        server
-            .site
-            .store
-            .find_cells(commands.iter().map(|(words, _)| [1, 2].map(|index| word(words, index))));
+        if !server.is_divided() {
+            let names = commands.iter().map(|(words, _)| [1, 2].map(|index| word(words, index)));
+            server.site.store.find_cells(names);
+        }
         for (index, (words, length)) in commands.iter().enumerate() {
             session.client.input.set(input.len() - at);
-            server.site.store.expect_cell(index);
+            if !server.is_divided() {
+                server.site.store.expect_cell(index);
+            }
             if let Err(stop) = execute_one(server, session, words) {
                 return (at + stop.taken(*length), stop);
             }
@@ -119,6 +124,9 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
 #[inline]
 fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> Result<(), Stop> {
     session.deliver_waiting();
+    if server.is_divided() {
+        session.choose_shard(server, words);
+    }
     let start = session.out.bytes.len();
     match session.execute(server, words) {
         After::Go => {

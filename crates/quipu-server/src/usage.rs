@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use crate::commands::Known;
 
-/// The first 17 calls of a quick command are timed, and then one call in 17. Reading the clock takes a tenth of the time of
-/// such a command. The number is prime, so that it does not match the pattern of a client that repeats the same commands.
-const TIMED: u64 = 17;
+/// The number of a quick command's first calls that are all timed.
+const EARLY: u64 = 17;
+
+/// One call in so many is timed later. Reading the clock takes a tenth of the time of such a command. The number is prime, so that it
+/// does not match the pattern of a client that repeats the same commands.
+const TIMED: u64 = 61;
 
 /// Most kinds of errors that are counted.
 const ERRORS: usize = 128;
@@ -31,6 +34,9 @@ impl Default for Durations {
 pub(crate) struct Usage {
     pub(crate) durations: Durations,
     calls: u64,
+    /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
+    latest: Option<Known>,
+    repeated: u64,
     /// By the number of the command.
     commands: Vec<Option<Box<Calls>>>,
     /// The numbers of errors, by their first word.
@@ -61,9 +67,29 @@ impl Usage {
     pub(crate) fn count(&mut self, command: Known) -> bool {
         self.calls += 1;
         let is_next = self.calls.is_multiple_of(TIMED);
+        if !is_next && self.latest.is_some_and(|latest| latest.is_same(command)) {
+            self.repeated += 1;
+            return false;
+        }
+        self.count_other(command) || is_next
+    }
+
+    /// Counts a call of another command than before. Returns true if it is one of the first.
+    fn count_other(&mut self, command: Known) -> bool {
+        self.settle();
         let calls = self.of(command);
         calls.count += 1;
-        is_next || calls.count <= TIMED
+        let is_early = calls.count <= EARLY;
+        self.latest = (!is_early).then_some(command);
+        is_early
+    }
+
+    /// Completes all entries. Any other command does that, too.
+    pub(crate) fn settle(&mut self) {
+        let repeated = std::mem::take(&mut self.repeated);
+        if let Some(latest) = self.latest {
+            self.of(latest).count += repeated;
+        }
     }
 
     /// Counts a call that was refused before it began.
@@ -232,6 +258,7 @@ mod tests {
             usage.count(get);
             usage.time(get, Duration::from_micros(micros));
         }
+        usage.settle();
         usage.fail(get);
         usage.refuse(get);
         usage.note_error(b"-WRONGTYPE Operation\r\n");

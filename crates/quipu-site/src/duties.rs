@@ -33,6 +33,9 @@ impl Site {
         }
         self.save_if_due(log, now, out);
         let others = self.others();
+        if self.only_reads() {
+            return self.tend_reader(&others, log, now, out);
+        }
         self.choose_format(&others);
         self.drop_log(&others, now, out);
         self.fold(&others);
@@ -135,6 +138,9 @@ impl Site {
     /// Removes some expired values that no member can prolong any more. Returns true if there may be more. Each tick does
     /// this once; a server can do it again between its clients.
     pub fn expire(&mut self, now: Now) -> bool {
+        if self.only_reads() {
+            return false;
+        }
         let others = self.others();
         let hidden = others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.time)).min();
         let known_by_all = self.known_by_all(&others);

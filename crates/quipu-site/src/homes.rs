@@ -62,7 +62,8 @@ impl Site {
     /// Returns true if some commands may have to run at another site, or later.
     #[inline]
     pub const fn is_guest(&self) -> bool {
-        self.store.has_other_homes() || !self.readiness.is_ready || self.readiness.follows
+        (self.store.has_other_homes() || !self.readiness.is_ready || self.readiness.follows)
+            && !self.only_reads()
     }
 
     /// Returns the place at which a command runs, in the selected database. With `reads_here`, reading commands run everywhere.
@@ -118,7 +119,7 @@ impl Site {
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
     /// and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, now: Now) {
-        if self.is_loading() {
+        if self.is_loading() || self.only_reads() {
             return;
         }
         let me = self.name();
@@ -166,7 +167,8 @@ impl Site {
     /// Returns the home of a task, if there is one.
     pub(crate) fn home_of(&self, task: &Task) -> Option<&str> {
         let (prefix, home) = self.store.home_of(&task.key)?;
-        let is_bound = !(home.site.is_empty() || prefix.is_empty() && task.waits_everywhere());
+        let is_bound =
+            !(home.site.is_empty() || prefix.is_empty() && task.waits_everywhere() || self.only_reads());
         is_bound.then_some(home.site.as_str())
     }
 

@@ -11,10 +11,13 @@
 //!   last message that was read. If it is another one, the site reads all messages again and appends what is missing.
 //! - **Messages are removed only if the copy before the newest one covers them.** Sites that were online can then read on.
 //!
-//! `engine.rs` has the requests to the engine, and `copy.rs` the copies.
+//! `engine.rs` has the requests to the engine, and `copy.rs` the copies. `cluster.rs` says to which cluster a journal belongs, and
+//! `reader.rs` has the sites that only read it.
 
+mod cluster;
 mod copy;
 mod engine;
+mod reader;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
@@ -35,6 +38,9 @@ use copy::{Copied, Saving};
 /// The beginning of the address of a site that uses a journal. The world decides about the rest.
 pub const ON_JOURNAL: &str = "log:";
 
+/// The name under which a message goes to all sites that only read the journal.
+pub const READERS: &str = "";
+
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
 
@@ -52,7 +58,10 @@ const FIRST: u8 = 1;
 const LAST: u8 = 2;
 
 /// The journal as a site sees it.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Journal {
+    /// True if the site appends nothing.
+    only_reads: bool,
     stage: Stage,
     /// The frames of the journal, as if it were a site. It gets another life in each session.
     progress: Progress,
@@ -69,7 +78,7 @@ pub(crate) struct Journal {
     messages: u64,
     /// The position of the message that began the session.
     fence: u64,
-    /// The site whose message was the first one of all. It founds the cluster.
+    /// The site whose message was the first one of all. It founds the cluster, unless it belongs to one already.
     founder: Option<NodeName>,
     /// The number of the cluster to which the journal belongs, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
@@ -123,7 +132,8 @@ enum Stage {
 /// The beginning of a message's content. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
-    /// The number of the cluster, or 0 if the site has not joined one.
+    /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the cluster that its site
+    /// founds.
     cluster: u64,
     /// The life of the site.
     life: ReplicaId,
@@ -135,8 +145,9 @@ struct Head<'a> {
 }
 
 impl Journal {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(only_reads: bool) -> Self {
         Self {
+            only_reads,
             stage: Stage::Away,
             progress: Progress::default(),
             life: 0,
@@ -286,7 +297,13 @@ impl Site {
                     journal.forget(now);
                 }
                 (journal.first, journal.own, journal.stage) = (first, own, Stage::Fencing);
-                let content = self.journal_head();
+                if journal.only_reads {
+                    // A copy can cover the last message.
+                    (journal.stage, journal.fence) = (Stage::Choosing, last + 1);
+                    return out.push(Effect::Journal(Ask::Load));
+                }
+                let founded = if last == 0 { self.rng.u64(1..) } else { 0 };
+                let content = self.journal_head(founded);
                 self.with_journal(|journal| journal.append_all(&content, VersionVector::default(), out));
             }
             Told::Appended(position) => self.note_appended(position, log, now, out),
@@ -312,9 +329,10 @@ impl Site {
         self.save_to_journal(log, now, out);
     }
 
-    /// Returns the beginning of a message's content.
-    fn journal_head(&mut self) -> Vec<u8> {
+    /// Returns the beginning of a message's content. A site without a cluster names the one that it would found.
+    fn journal_head(&mut self, founded: u64) -> Vec<u8> {
         let (cluster, life) = (self.cluster(), self.store.id());
+        let cluster = if cluster == 0 { founded } else { cluster };
         let number = self.with_journal(|journal| {
             journal.messages += 1;
             journal.messages
@@ -348,26 +366,27 @@ impl Site {
 
     /// Appends the frames that the journal lacks.
     fn publish(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let is_ready = |journal: &Journal| journal.is_open() && journal.appending.is_none();
+        let is_ready =
+            |journal: &Journal| journal.is_open() && journal.appending.is_none() && !journal.only_reads;
         if !self.journal.as_ref().is_some_and(is_ready) {
             return;
         }
         self.commit(log, now);
         let (me, until, version) = (self.name(), self.sendable(log), self.store.version());
-        let mut content = self.journal_head();
         let Some(journal) = &mut self.journal else { return };
-        let mut last = VersionVector::default();
+        let (mut frames, mut last) = (Vec::new(), VersionVector::default());
         let mut add = |frame: &Frame| {
-            let bytes = std::mem::take(&mut content);
-            content = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
+            let bytes = std::mem::take(&mut frames);
+            frames = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&up_to(frame));
         };
         let sent = journal.progress.next(log, (me, until), now.steady, BATCH, &mut add);
         if sent.is_err() || journal.progress.lacks_forgotten(log, &version) {
             journal.must_save = true;
         }
-        if last != VersionVector::default() || journal.copied.as_ref().is_some_and(|copied| copied.is_news) {
-            journal.append_all(&content, last, out);
+        if !frames.is_empty() || journal.copied.as_ref().is_some_and(|copied| copied.is_news) {
+            let content = [self.journal_head(0), frames].concat();
+            self.with_journal(|journal| journal.append_all(&content, last, out));
         }
     }
 
@@ -435,53 +454,6 @@ impl Site {
         }
         self.with_journal(|journal| journal.saw(&last, now));
         Ok(())
-    }
-
-    /// Learns to which cluster the journal belongs: the one whose number comes first.
-    fn check_cluster(&mut self, number: u64) -> Result<(), Reason> {
-        let ours = self.cluster();
-        let Some(journal) = &mut self.journal else { return Ok(()) };
-        if journal.owner == 0 {
-            journal.owner = number;
-        }
-        if [0, journal.owner].contains(&ours) || journal.owner == 0 {
-            return Ok(());
-        }
-        let text = "the log belongs to another cluster: start with an empty data folder to join that, or give the log \
-                    another name"
-            .to_owned();
-        Err(Reason { text, is_for_both: false })
-    }
-
-    /// Lets the site append frames once it has read up to the beginning of the session.
-    fn arrive(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let (me, number) = (self.name(), self.rng.u64(1..));
-        let Some(journal) = &mut self.journal else { return };
-        if journal.stage < Stage::Reading || journal.read.0 < journal.fence {
-            return;
-        }
-        if journal.stage == Stage::Reading {
-            journal.stage = Stage::Open;
-            let lacks = journal.copied.as_ref().is_some_and(|copied| !self.store.knows(&copied.version));
-            if lacks {
-                journal.must_load = true;
-                return journal.end_session(now.steady);
-            }
-            out.push(Effect::Tell(NodeName::new("log"), crate::IN_SYNC.into()));
-        }
-        let is_founder = journal.founder == Some(me) && journal.copied.is_none();
-        // A site that has all content writes a copy if the engine has lost it.
-        let is_whole = journal.is_whole() && self.waiting.stuck().is_none();
-        if !self.is_loading() || self.target.is_some() || !is_whole {
-            return;
-        }
-        if self.cluster() == 0 && is_founder {
-            self.found(number);
-            self.settle();
-        }
-        if self.cluster() != 0 {
-            self.open_to_clients();
-        }
     }
 }
 

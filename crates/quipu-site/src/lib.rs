@@ -48,7 +48,7 @@
 //! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the log, as the machine sees it.
 //! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
 //!   `values.rs`: values that only other sites have. `confirmed.rs`: what reports confirm.
-//! - `journal.rs`: frames through a log that all sites share.
+//! - `journal.rs`: frames through a log that all sites share, and sites that only read it.
 //! - `absence.rs`: members that are away.
 //! - `copies.rs`: saved, sent and received copies. `duties.rs`: periodic work. `members.rs`: names and addresses.
 //! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
@@ -78,7 +78,7 @@ mod values;
 mod waiting;
 
 pub use homes::{Place, SEVERAL};
-pub use journal::{Ask, ON_JOURNAL, Posted, Told};
+pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};
 pub use message::{Hello, Message};
 pub use peer::Peer;

@@ -71,6 +71,9 @@ impl Site {
     /// Writes this site's address into the list of members, unless it is already there. Others may have forgotten the site
     /// while it was away.
     pub(crate) fn introduce(&mut self) {
+        if self.only_reads() {
+            return;
+        }
         let (name, address) = (self.name(), self.settings.address.clone());
         if self.field(name.as_str().as_bytes()).as_deref() != Some(address.as_bytes()) {
             self.call(&[b"HSET", RESERVED, name.as_str().as_bytes(), address.as_bytes()]);
@@ -85,6 +88,9 @@ impl Site {
         // The list of members has long names in their short form.
         let peer = NodeName::new(name);
         let name = peer.as_str();
+        if self.only_reads() {
+            return Err("this site only reads: ask another one");
+        }
         if peer == self.name() {
             return Err("a site cannot forget itself: ask another one");
         }

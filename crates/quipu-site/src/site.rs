@@ -64,7 +64,8 @@ pub struct Site {
 /// The settings of a site.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The address at which other sites reach this one. One that begins with [`ON_JOURNAL`] makes the site use a journal.
+    /// The address at which other sites reach this one. One that begins with [`ON_JOURNAL`] makes the site use a journal. If nothing
+    /// follows, the site only reads that, and no other one knows it.
     pub address: String,
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
@@ -123,7 +124,8 @@ pub enum Input<'a> {
 /// A request of the machine to its world.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message to a linked site. Messages arrive in order until the link ends.
+    /// Send a message to a linked site. Messages arrive in order until the link ends. Sites that only read a journal have no links. They
+    /// ask others for missing values, and get published messages as [`READERS`](crate::READERS).
     Send(NodeName, Vec<u8>),
     /// End the link to a site.
     Unlink(NodeName, Reason),
@@ -194,7 +196,7 @@ impl Site {
         let Opened { store, waiting, copied } = folder;
         let version = store.version();
         let at_start = Some(version.clone());
-        let journal = settings.address.starts_with(ON_JOURNAL).then(Journal::new);
+        let journal = settings.address.strip_prefix(ON_JOURNAL).map(|rest| Journal::new(rest.is_empty()));
         let mut site = Self {
             store,
             settings,
@@ -373,7 +375,8 @@ impl Site {
             // The log holds only valid frames.
             let _ = waiting.replay(&mut store, entry.frame.bytes.clone());
         }
-        if !store.version().includes(&self.store.version()) {
+        // The journal has what a site that only reads lacks for a moment.
+        if !(store.version().includes(&self.store.version()) || self.only_reads()) {
             return false;
         }
         store.take_place_of(&mut self.store);

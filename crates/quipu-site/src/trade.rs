@@ -8,6 +8,7 @@
 //! - **What was sold or given away must be on disk before anybody learns of it.** After a power cut the site would sell it again.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use quipu_crdt::{NodeName, VersionVector, wire};
 use quipu_store::{Output, Recording};
@@ -16,7 +17,7 @@ use serde_bytes::Bytes;
 use crate::Site;
 use crate::log::Log;
 use crate::message::Message;
-use crate::peer::AWAY;
+use crate::peer::{AWAY, Peer};
 use crate::site::{Effect, Now};
 
 /// Time without an answer after which a site counts as unreachable, in milliseconds.
@@ -155,6 +156,15 @@ impl Site {
         let version = wire::encode(&self.store.frontier());
         let message = Message::Gave { stock: Bytes::new(name), number, version: Bytes::new(&version) };
         out.push(Effect::Send(site, message.encode()));
+    }
+
+    /// Gives all pieces of the stocks at some cells of the store to another site. Returns false if there is none that can take them.
+    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
+        let heir = self.traders().max_by_key(|site| self.peer(*site).map(Peer::known));
+        let mut stocks = self.store.own_stocks(cells).into_iter();
+        stocks.all(|(name, pieces)| {
+            heir.is_some_and(|heir| self.store.give_stock(&name, pieces, heir.as_str()))
+        })
     }
 
     /// Notes the answer of a site, which has given what it could up to this version.

@@ -71,7 +71,9 @@ impl Site {
             let all = self.peers.keys().copied().filter(is_linked);
             let asked = all.filter(|name| *name == author || is_late || !is_linked(&author));
             let message = Message::Lacks(Bytes::new(&key)).encode();
-            out.extend(asked.map(|name| Effect::Send(name, message.clone())));
+            // Usually the author of the other change lacks the value as well, and asks first.
+            let unlinked = (self.only_reads() && is_late).then_some(author);
+            out.extend(asked.chain(unlinked).map(|name| Effect::Send(name, message.clone())));
         }
     }
 
@@ -90,10 +92,11 @@ mod tests {
     use quipu_store::{FORMAT, Receipt, Replies, Store};
 
     use super::*;
+    use crate::journal::Journal;
     use crate::{Input, MemoryLog, copies::tests::site};
 
-    #[test]
-    fn a_value_that_no_member_has_does_not_stay_missing() {
+    /// Creates a site that lacks a value which a process of paris has made.
+    fn lacking(name: &str) -> Site {
         let mut killed = Store::new(ReplicaId::new(NodeName::new("paris"), 9), 7);
         killed.write_format(FORMAT);
         killed.execute(&[b"SET", b"k", &[b'x'; 2000]], &mut Replies::default());
@@ -102,10 +105,28 @@ mod tests {
         killed.execute(&[b"APPEND", b"k", b"lost"], &mut Replies::default());
         let patch = killed.take_frames().next().unwrap().bytes;
         // The site starts again without the patch, replaces the value, and gets the patch from another site.
-        let (mut paris, mut log) = (site("paris"), MemoryLog::default());
-        assert_eq!(paris.store.receive(&written), Ok(Receipt::Applied));
-        paris.store.execute(&[b"SET", b"k", b"new"], &mut Replies::default());
-        assert_eq!(paris.store.receive(&patch), Ok(Receipt::Applied));
+        let mut site = site(name);
+        assert_eq!(site.store.receive(&written), Ok(Receipt::Applied));
+        site.store.execute(&[b"SET", b"k", b"new"], &mut Replies::default());
+        assert_eq!(site.store.receive(&patch), Ok(Receipt::Applied));
+        site
+    }
+
+    #[test]
+    fn a_site_that_only_reads_asks_the_author_if_no_member_has_done_so() {
+        let mut reader = lacking("tokyo");
+        reader.journal = Some(Journal::new(true));
+        let mut asks = |steady| {
+            let mut out = Vec::new();
+            reader.step(Input::Tick, &mut MemoryLog::default(), Now { wall: 0, steady }, &mut out);
+            out.contains(&Effect::Send("paris".into(), Message::Lacks(Bytes::new(b"k")).encode()))
+        };
+        assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(&mut asks), [false, false, true]);
+    }
+
+    #[test]
+    fn a_value_that_no_member_has_does_not_stay_missing() {
+        let (mut paris, mut log) = (lacking("paris"), MemoryLog::default());
         let mut misses = |steady| {
             paris.step(Input::Tick, &mut log, Now { wall: 0, steady }, &mut Vec::new());
             !paris.store.missing().is_empty()

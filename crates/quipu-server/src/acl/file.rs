@@ -55,7 +55,7 @@ impl Server {
     pub(crate) fn load_new_users(&mut self) -> Result<(), String> {
         let Some(path) = self.config.acl_file.clone() else { return Ok(()) };
         let (text, _) = read(&path)?;
-        if self.site.is_loading() {
+        if self.site.is_loading() || self.site.only_reads() {
             return Ok(());
         }
         let mut replies = Replies::default();
@@ -90,7 +90,9 @@ impl Server {
 
     fn note_file(&mut self, text: &str) {
         let hash = user::hash(text.as_bytes());
-        self.site.store.execute(&[b"HSET", RESERVED, FIELD, hash.as_bytes()], &mut Replies::default());
+        if !self.site.only_reads() {
+            self.site.store.execute(&[b"HSET", RESERVED, FIELD, hash.as_bytes()], &mut Replies::default());
+        }
     }
 }
 

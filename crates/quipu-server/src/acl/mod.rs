@@ -18,6 +18,8 @@ use quipu_store::{RESERVED, Replies, Reply};
 
 use crate::commands::Known;
 use crate::config::Config;
+use crate::ranges::{IN_SCRIPT, Range};
+use crate::reports::Level;
 use crate::server::{Client, Server};
 pub(crate) use log::Log;
 use selector::Call;
@@ -37,6 +39,13 @@ pub(crate) const DEFAULT: &str = "default";
 /// The users of a site.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Users(BTreeMap<String, User>);
+
+/// The rules for scripts that a home runs for clients of other sites.
+struct Rules {
+    users: Arc<Users>,
+    /// The range of the keys that they may use.
+    range: Option<Range>,
+}
 
 /// The state of a site's users.
 #[derive(Default)]
@@ -107,7 +116,7 @@ impl Users {
             return None;
         }
         let channels = match name {
-            "publish" => 1..2,
+            "publish" | "quipu.relay" => 1..2,
             "subscribe" | "psubscribe" => 1..words.len(),
             _ => 0..0,
         };
@@ -132,9 +141,13 @@ impl Users {
     }
 }
 
-impl Guard for Users {
+impl Guard for Rules {
     fn refuse(&self, user: &str, words: &[&[u8]]) -> Option<String> {
-        let (denial, _) = self.denial(user, Known::find(words)?, words)?;
+        let command = Known::find(words)?;
+        if self.range.is_some_and(|range| !range.holds(command, words)) {
+            return Some(IN_SCRIPT.to_owned());
+        }
+        let (denial, _) = self.users.denial(user, command, words)?;
         Some(in_script(denial))
     }
 }
@@ -203,7 +216,7 @@ impl Server {
 
     /// Returns the name of the client's user if a home must check the commands of its scripts.
     pub(crate) fn limited_user(&self, client: &Client) -> String {
-        if self.acl.is_on { client.user.borrow().clone() } else { String::new() }
+        if self.acl.is_on || self.ranges.is_some() { client.user.borrow().clone() } else { String::new() }
     }
 
     /// Changes users, or removes those without rules, at all sites. Fails with the error reply.
@@ -239,15 +252,15 @@ impl Server {
 
     /// Reads the users, and disconnects clients whose users no longer exist, or may not use their channels any more.
     pub(crate) fn read_users(&mut self) {
+        let here = self.shard.range;
+        self.enter(self.first());
         let life = self.site.store.id();
-        if self.acl.read.is_none_or(|(read, _)| read != life) {
-            self.site.store.watch(RESERVED);
-        }
         self.acl.read = Some((life, self.site.store.changes_of(RESERVED)));
         let users = Arc::new(Users::new(self.stored_users(), &self.config));
         self.acl.is_on = users.iter().any(|(_, user)| !user.is_unlimited());
-        self.site.set_guard(self.acl.is_on.then(|| Arc::clone(&users) as Arc<dyn Guard>));
         self.acl.users = users;
+        self.set_guards();
+        self.enter(here);
         let is_gone = |client: &Client| self.acl.users.get(&client.user.borrow()).is_none();
         let mut ended: Vec<u64> =
             self.clients.values().filter(|client| is_gone(client)).map(|client| client.id).collect();
@@ -262,6 +275,30 @@ impl Server {
                 client.killed.notify_one();
             }
         }
+    }
+
+    /// Gives the rules for scripts to the homes that are here.
+    fn set_guards(&mut self) {
+        let (count, users) = (self.ranges.as_ref().map(|ranges| ranges.count), Arc::clone(&self.acl.users));
+        let is_guarded = self.acl.is_on || count.is_some();
+        for shard in self.shards_mut() {
+            let range = count.map(|count| Range { number: shard.range, count });
+            let rules = Rules { users: Arc::clone(&users), range };
+            shard.site.set_guard(is_guarded.then(|| Arc::new(rules) as Arc<dyn Guard>));
+        }
+    }
+
+    /// Gives the users of this server to a shard that it has just got.
+    pub(crate) fn copy_users(&mut self, range: u16) {
+        self.enter(self.first());
+        let users = self.stored_users();
+        if !users.is_empty() && self.enter(range) {
+            let users: Vec<_> = users.iter().map(|(name, user)| (&**name, Some(user))).collect();
+            if let Err(problem) = self.store_users(&users) {
+                self.reports.tell(Level::Warning, format!("users cannot be stored: {problem}"));
+            }
+        }
+        self.set_guards();
     }
 
     fn stored_users(&mut self) -> BTreeMap<String, User> {

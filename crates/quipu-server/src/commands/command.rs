@@ -80,7 +80,7 @@ pub(super) fn getkeys(_: &mut Server, session: &mut Session, words: &[&[u8]]) {
 
 impl Known {
     /// Returns the keys among the words of a call.
-    fn keys<'a>(self, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    pub(crate) fn keys<'a>(self, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
         match self {
             Self::Store(command) => keys_of(command, words),
             Self::Server(command) if command.keys() == (0, 0, 0) => Vec::new(),

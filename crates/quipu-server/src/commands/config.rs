@@ -8,6 +8,7 @@ use crate::StartError;
 use crate::config::size;
 use crate::limits::reserve_files;
 use crate::moving::NAME;
+use crate::ranges::numbers;
 use crate::server::Server;
 use crate::session::Session;
 use crate::stats::Stats;
@@ -73,6 +74,16 @@ const SETTINGS: &[(&str, Read, Write)] = &[
             server.usage.durations.shown =
                 percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
             Ok(())
+        },
+    ),
+    (
+        "hold",
+        |server| {
+            let wanted = server.ranges.iter().flat_map(|ranges| &ranges.wanted);
+            wanted.map(ToString::to_string).collect::<Vec<_>>().join(",")
+        },
+        |server, value| {
+            server.wish_to_hold(numbers(value).ok_or("give numbers of ranges, such as 0-3 or 0,2,5")?)
         },
     ),
     (
@@ -174,7 +185,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
         |server| server.config.remember_ids.to_string(),
         |server, value| {
             server.config.remember_ids = number::<u32>(value, 0)?.into();
-            server.site.store.remember_ids(1000 * server.config.remember_ids);
+            server.shard.site.store.remember_ids(1000 * server.config.remember_ids);
             Ok(())
         },
     ),

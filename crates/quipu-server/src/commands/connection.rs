@@ -50,6 +50,7 @@ pub(super) fn time(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// `INFO [section ...]`.
 pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) {
+    server.find_upstream();
     let text = info::text(server, sections);
     session.out.text(text.as_bytes());
 }
@@ -57,11 +58,6 @@ pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]
 /// Does nothing, because the server rewrites the log by itself when it has grown.
 pub(super) fn bgrewriteaof(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.out.status("Background append only file rewriting started");
-}
-
-/// Replies as a Redis without a cluster. Clients then send all commands to this site.
-pub(super) fn no_cluster(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.error("ERR This instance has cluster support disabled");
 }
 
 /// `READONLY`: reading commands run at this site, even if their keys have a home.
@@ -180,5 +176,5 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
     }
     session.out.is_third = is_third;
     session.show_state();
-    info::hello(&mut session.out, session.client.id);
+    info::hello(server, &mut session.out, session.client.id);
 }

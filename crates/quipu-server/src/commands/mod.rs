@@ -2,6 +2,7 @@
 
 mod acl;
 mod client;
+mod cluster;
 mod command;
 mod config;
 mod connection;
@@ -100,33 +101,33 @@ static COMMANDS: &[ServerCommand] = &[
     row("client|unblock", -3, UNSEEN, "admin loading noscript stale", client::unblock),
     row("client|unpause", 2, UNSEEN, "admin loading noscript stale", client::unpause),
     row("cluster", -2, GROUP, "", connection::nothing),
-    row("cluster|addslots", -3, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|addslotsrange", -4, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|bumpepoch", 2, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|count-failure-reports", 3, UNSEEN, "admin stale", connection::no_cluster),
-    row("cluster|countkeysinslot", 3, 0, "stale", connection::no_cluster),
-    row("cluster|delslots", -3, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|delslotsrange", -4, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|failover", -2, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|flushslots", 2, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|forget", 3, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|getkeysinslot", 4, 0, "stale", connection::no_cluster),
-    row("cluster|help", 2, 0, "loading stale", connection::no_cluster),
-    row("cluster|info", 2, 0, "stale", connection::no_cluster),
-    row("cluster|keyslot", 3, 0, "stale", connection::no_cluster),
-    row("cluster|links", 2, 0, "stale", connection::no_cluster),
-    row("cluster|meet", -4, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|myid", 2, 0, "stale", connection::no_cluster),
-    row("cluster|nodes", 2, 0, "stale", connection::no_cluster),
-    row("cluster|replicas", 3, UNSEEN, "admin stale", connection::no_cluster),
-    row("cluster|replicate", 3, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|reset", -2, UNSEEN, "admin noscript stale", connection::no_cluster),
-    row("cluster|saveconfig", 2, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|set-config-epoch", 3, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|setslot", -4, UNSEEN, "admin no_async_loading stale", connection::no_cluster),
-    row("cluster|shards", 2, 0, "stale", connection::no_cluster),
-    row("cluster|slaves", 3, UNSEEN, "admin stale", connection::no_cluster),
-    row("cluster|slots", 2, 0, "stale", connection::no_cluster),
+    row("cluster|addslots", -3, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|addslotsrange", -4, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|bumpepoch", 2, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|count-failure-reports", 3, UNSEEN, "admin stale", cluster::refused),
+    row("cluster|countkeysinslot", 3, 0, "stale", cluster::refused),
+    row("cluster|delslots", -3, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|delslotsrange", -4, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|failover", -2, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|flushslots", 2, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|forget", 3, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|getkeysinslot", 4, 0, "stale", cluster::refused),
+    row("cluster|help", 2, 0, "loading stale", cluster::refused),
+    row("cluster|info", 2, 0, "stale", cluster::info),
+    row("cluster|keyslot", 3, 0, "stale", cluster::keyslot),
+    row("cluster|links", 2, 0, "stale", cluster::refused),
+    row("cluster|meet", -4, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|myid", 2, 0, "stale", cluster::myid),
+    row("cluster|nodes", 2, 0, "stale", cluster::list),
+    row("cluster|replicas", 3, UNSEEN, "admin stale", cluster::refused),
+    row("cluster|replicate", 3, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|reset", -2, UNSEEN, "admin noscript stale", cluster::refused),
+    row("cluster|saveconfig", 2, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|set-config-epoch", 3, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|setslot", -4, UNSEEN, "admin no_async_loading stale", cluster::refused),
+    row("cluster|shards", 2, 0, "stale", cluster::shards),
+    row("cluster|slaves", 3, UNSEEN, "admin stale", cluster::refused),
+    row("cluster|slots", 2, 0, "stale", cluster::slots),
     row("command", -1, GROUP, "loading stale", command::all),
     row("command|count", 2, 0, "loading stale", command::count),
     row("command|getkeys", -3, 0, "loading stale", command::getkeys),
@@ -180,6 +181,7 @@ static COMMANDS: &[ServerCommand] = &[
     row("quipu.forget", 2, 0, "loading stale", sites::forget),
     row("quipu.members", 1, 0, "loading stale", sites::members),
     row("quipu.read-after", 3, 0, "loading stale", sites::read_after),
+    row("quipu.relay", 3, UNSEEN, "loading pubsub stale", pubsub::relay),
     row("quipu.token", 1, 0, "loading stale", sites::token),
     row(
         "quit",
@@ -274,6 +276,16 @@ impl Known {
         match self {
             Self::Store(command) => Some(command),
             Self::Server(_) => None,
+        }
+    }
+
+    /// Returns true if this is the same command.
+    #[inline]
+    pub(crate) fn is_same(self, other: Self) -> bool {
+        match (self, other) {
+            (Self::Store(one), Self::Store(other)) => std::ptr::eq(one, other),
+            (Self::Server(one), Self::Server(other)) => std::ptr::eq(one, other),
+            _ => false,
         }
     }
 

@@ -101,6 +101,16 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
 pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     use quipu_site::Log;
+    if server.site.only_reads() {
+        server.find_upstream();
+        let is_up = server.site.known_to_journal().is_some();
+        session.out.array(5);
+        session.out.bulk(b"slave");
+        session.out.bulk(server.upstream.0.as_bytes());
+        session.out.integer(server.upstream.1.into());
+        session.out.bulk(if is_up { b"connected" } else { b"connect" });
+        return session.out.integer(i64::try_from(server.log.end()).unwrap_or(i64::MAX));
+    }
     let Some(following) = &server.following else {
         session.out.array(3);
         session.out.bulk(b"master");

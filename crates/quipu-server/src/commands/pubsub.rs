@@ -28,6 +28,11 @@ pub(super) fn publish(server: &mut Server, session: &mut Session, arguments: &[&
     session.out.integer(server.publish(arguments[0], arguments[1]));
 }
 
+/// `QUIPU.RELAY channel message`: delivers a message that a client of another server of the cluster has published.
+pub(super) fn relay(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    session.out.integer(count(server.channels.publish(arguments[0], arguments[1])));
+}
+
 pub(super) fn channels(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let fits = |name: &[u8]| arguments.first().is_none_or(|pattern| quipu_store::fits(pattern, name));
     let names: Vec<_> = server.channels.names().filter(|(name, _)| fits(name)).collect();

@@ -6,6 +6,7 @@ use quipu_store::Output;
 
 use super::{NOT_INTEGER, integer};
 use crate::goal::Goal;
+use crate::journal::SharedLog;
 use crate::resp::{hex, hex_byte};
 use crate::server::Server;
 use crate::session::Session;
@@ -22,11 +23,12 @@ pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         let state = match peer {
             _ if name == server.site.name().as_str() => "this site",
             Some(peer) if peer.is_linked() => "linked",
+            _ if server.site.only_reads() => "in the log",
             _ => "away",
         };
         session.out.array(3);
         session.out.bulk(name.as_bytes());
-        session.out.bulk(address.as_bytes());
+        session.out.bulk(SharedLog::direct(&address).as_bytes());
         session.out.bulk(state.as_bytes());
     }
 }
@@ -47,6 +49,9 @@ pub(super) fn forget(server: &mut Server, session: &mut Session, arguments: &[&[
 
 /// `WAIT sites timeout`: waits for other sites to receive what this client wrote here, and replies with their number.
 pub(super) fn wait(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    if server.site.only_reads() {
+        return session.out.error("ERR WAIT cannot be used with replica instances.");
+    }
     let Some(wanted) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
     let millis = match timeout(arguments[1]) {
         Ok(millis) => millis,

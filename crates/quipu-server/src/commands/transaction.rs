@@ -6,6 +6,7 @@ use quipu_store::Output;
 use super::Known;
 use crate::acl::Occasion;
 use crate::monitor;
+use crate::ranges::CROSS_SLOT;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -16,6 +17,8 @@ pub(crate) struct Transaction {
     /// True if a command could not be queued.
     is_broken: bool,
     watched: Vec<Watched>,
+    /// The range of the watched keys.
+    range: u16,
 }
 
 #[derive(Default)]
@@ -85,9 +88,14 @@ impl Transaction {
     }
 
     fn unwatch(&mut self, server: &mut Server) {
+        let here = server.shard.range;
+        if !self.watched.is_empty() && !server.enter(self.range) {
+            self.watched.clear();
+        }
         for watched in self.watched.drain(..) {
             server.site.store.unwatch(&watched.key);
         }
+        server.enter(here);
     }
 }
 
@@ -121,6 +129,11 @@ pub(super) fn watch(server: &mut Server, session: &mut Session, keys: &[&[u8]]) 
     if session.transaction.is_open() {
         return session.out.error("ERR WATCH inside MULTI is not allowed");
     }
+    let range = server.shard.range;
+    if !session.transaction.watched.is_empty() && session.transaction.range != range {
+        return session.out.error(CROSS_SLOT);
+    }
+    session.transaction.range = range;
     let store = &mut server.site.store;
     if let Err(problem) = store.select(session.database) {
         return session.out.error(problem);
@@ -150,13 +163,23 @@ impl Session {
         if reply.starts_with(b"-") { self.out.bytes.extend(reply) } else { self.out.null_array() }
     }
 
+    /// Returns the error if the keys of a transaction do not belong together, or not to this server any more.
+    fn misplaced_queue(&self, server: &Server, queue: &[(Known, Vec<Vec<u8>>)]) -> Option<String> {
+        server.ranges.as_ref()?;
+        let words: Vec<(Known, Vec<&[u8]>)> = queue
+            .iter()
+            .map(|(command, words)| (*command, words.iter().map(Vec::as_slice).collect()))
+            .collect();
+        server.misplaced_keys(&self.client, words.iter().flat_map(|(command, words)| command.keys(words)))
+    }
+
     /// Runs a command of a transaction, if the client's user may still do so.
     fn run_queued(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
         if server.acl.is_on
             && let Some(problem) = server.deny(&self.client, command, words, Occasion::Exec)
         {
             self.out.error(&problem);
-        } else {
+        } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
             self.run(server, command, words);
         }
     }
@@ -169,10 +192,16 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
     let commands = || queue.iter().filter_map(|(command, _)| command.of_store());
     let (writes, grows) = (commands().any(|command| command.writes), commands().any(|command| command.grows));
+    // A server that only reads has refused all commands that write, except scripts, which may only read.
+    let writes = writes && !server.site.only_reads();
     if session.transaction.is_broken {
         session.out.error("EXECABORT Transaction discarded because of previous errors.");
     } else if let Some(problem) = server.refusal(writes, grows) {
         session.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
+    } else if let Some(problem) = session.misplaced_queue(server, &queue) {
+        session.out.error(&problem);
+    } else if !session.transaction.watched.is_empty() && session.transaction.range != server.shard.range {
+        session.out.error(CROSS_SLOT);
     } else if is_changed {
         session.out.null_array();
     } else if session.forward_all(server, &queue) {

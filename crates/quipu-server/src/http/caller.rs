@@ -14,6 +14,7 @@ use crate::client::turn;
 use crate::outgoing::Outgoing;
 use crate::server::{Client, Server};
 use crate::session::Session;
+use crate::shard::Handle;
 use crate::stream::{ReadEnd, WriteEnd};
 
 /// Work for the thread of the store.
@@ -92,19 +93,20 @@ pub(super) fn encode<W: AsRef<[u8]>>(words: &[W]) -> Vec<u8> {
 
 /// The client.
 pub(super) struct Caller {
-    pub(super) server: Rc<RefCell<Server>>,
+    pub(super) server: Rc<Handle>,
     pub(super) session: Session,
     outgoing: Rc<Outgoing>,
 }
 
 impl Caller {
-    pub(super) fn new(server: Rc<RefCell<Server>>, client: &Rc<Client>) -> Self {
+    pub(super) fn new(server: Rc<Handle>, client: &Rc<Client>) -> Self {
         let (sender, messages) = mpsc::unbounded_channel::<Message>();
         let outbox = Outbox { client: Rc::clone(client), messages: sender.clone() };
         // It was empty.
         let _ = client.messages.set(sender);
         let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), outbox.clone()));
-        let mut session = Session::new(outbox, messages, false);
+        let range = server.borrow().first();
+        let mut session = Session::new(outbox, messages, false, range);
         session.gets_messages = false;
         Self { server, session, outgoing }
     }

@@ -28,7 +28,6 @@ mod stocks;
 mod strings;
 mod value;
 
-use std::cell::RefCell;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -54,7 +53,8 @@ use self::caller::{Caller, Desk};
 use self::endpoint::Endpoint;
 use self::guard::Rules;
 use crate::listen::admit;
-use crate::server::{Client, Server};
+use crate::server::Client;
+use crate::shard::Handle;
 use crate::stream::open;
 use crate::{StartError, TICK};
 
@@ -129,7 +129,7 @@ impl Http {
 
 impl Entrance {
     /// Accepts connections for ever.
-    pub(crate) async fn accept_all(self, server: Rc<RefCell<Server>>) {
+    pub(crate) async fn accept_all(self, server: Rc<Handle>) {
         let rules = Rc::new(self.rules);
         loop {
             let Ok((socket, address)) = self.listener.accept().await else {
@@ -149,13 +149,7 @@ impl Entrance {
 }
 
 /// Serves one connection until it ends.
-async fn serve(
-    server: Rc<RefCell<Server>>,
-    socket: TcpStream,
-    client: Rc<Client>,
-    router: Router,
-    rules: Rc<Rules>,
-) {
+async fn serve(server: Rc<Handle>, socket: TcpStream, client: Rc<Client>, router: Router, rules: Rc<Rules>) {
     let (acceptor, is_encrypted) = {
         let server = server.borrow();
         (server.keys.acceptor.clone(), server.config.has_only_tls())

@@ -29,7 +29,7 @@ const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds 
 const OF_REDIS: &str = "correct the command; the manual of Redis describes it";
 
 /// The status and the cure for errors that begin with a text. The first that fits counts.
-const CURES: [(&str, StatusCode, &str); 24] = [
+const CURES: [(&str, StatusCode, &str); 27] = [
     (
         "WRONGTYPE",
         StatusCode::CONFLICT,
@@ -40,12 +40,19 @@ const CURES: [(&str, StatusCode, &str); 24] = [
     ("ERR AUTH <password> called without", StatusCode::UNAUTHORIZED, "leave the password out"),
     ("NOPERM", StatusCode::FORBIDDEN, "log in as a user who may do this"),
     ("OOM", StatusCode::INSUFFICIENT_STORAGE, "remove something, or raise --maxmemory"),
+    ("READONLY", StatusCode::FORBIDDEN, "write at a site that accepts writes"),
     ("MISCONF", StatusCode::SERVICE_UNAVAILABLE, "free space on the server's disk"),
     ("LOADING", StatusCode::SERVICE_UNAVAILABLE, "try again soon"),
     ("BUSY ", StatusCode::SERVICE_UNAVAILABLE, "try again when the script has ended"),
     ("UNBLOCKED", StatusCode::SERVICE_UNAVAILABLE, "try again"),
     ("TIMEOUT", StatusCode::GATEWAY_TIMEOUT, "look whether the command has run, and repeat it if not"),
     ("CROSSSLOT", StatusCode::CONFLICT, "use one command for the keys of each home"),
+    (
+        "MOVED",
+        StatusCode::MISDIRECTED_REQUEST,
+        "ask the server that the error names, at its address for HTTP",
+    ),
+    ("CLUSTERDOWN", StatusCode::SERVICE_UNAVAILABLE, "start a server that holds this range of keys"),
     ("SOLDOUT", StatusCode::CONFLICT, "take fewer; nothing was sold"),
     ("UNREACHABLE", StatusCode::SERVICE_UNAVAILABLE, "try again when the sites are linked; nothing was sold"),
     ("ERR this id was counted", StatusCode::UNPROCESSABLE_ENTITY, "use a new id for another event"),

@@ -51,7 +51,7 @@ async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    match call.desk.ask(|server| server.refusal(true, false)).await {
+    match call.desk.ask(|server| server.refusal(!server.site.only_reads(), false)).await {
         Some(error) => Err(Problem::of_reply(&error)),
         None => Ok(Json(State { status: "ready" })),
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::{DeliverPolicy, pull};
+use async_nats::jetstream::context::PublishErrorKind;
 use async_nats::jetstream::object_store::{self, Object, ObjectStore};
 use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, Stream};
 use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
@@ -18,6 +19,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::SharedLog;
+use crate::ranges::Range;
 use crate::transfer::{frame, receive_bytes};
 
 /// The name of a log without one.
@@ -32,15 +34,28 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Most messages that are passed on at a time.
 const MOST: usize = 256;
 
+/// Longest message with its headers, in bytes.
+const LONGEST_MESSAGE: usize = 800_000;
+
 /// Longest part of a copy, in bytes.
 const LONGEST: usize = 1 << 30;
 
 /// Characters with a meaning in the subjects of NATS.
 const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add(b'%').add(b'$');
 
+/// The error if another process has appended as this site.
+const TWIN: &str = "two sites have the same name: give each its own with --site";
+
 /// An error, for the operator.
 #[derive(Debug)]
 pub(super) struct Error(String);
+
+impl Error {
+    /// Returns true if another process has appended as this site.
+    pub(super) fn is_twin(&self) -> bool {
+        self.0 == TWIN
+    }
+}
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -85,6 +100,8 @@ pub(super) struct Engine {
     pub(super) client: Client,
     /// The name of the log, with which all subjects begin.
     pub(super) name: String,
+    /// The subject on which the servers of all ranges say what they hold, if the keys are spread.
+    pub(super) directory: Option<String>,
     context: Context,
     stream: Stream<()>,
     subject: String,
@@ -136,7 +153,12 @@ pub(super) fn site_of(token: &str) -> String {
 }
 
 impl Engine {
-    pub(super) async fn connect(log: &SharedLog, site: NodeName) -> Result<Self, Error> {
+    /// Connects to the log of a range, or to that of all keys.
+    pub(super) async fn connect(
+        log: &SharedLog,
+        site: NodeName,
+        range: Option<Range>,
+    ) -> Result<Self, Error> {
         let (tell, events) = watch::channel(None);
         let mut options = ConnectOptions::new()
             .name(format!("quipu {site}"))
@@ -153,7 +175,11 @@ impl Engine {
             options =
                 options.credentials_file(path).await.map_err(|error| Error(format!("{problem}: {error}")))?;
         }
-        let (name, servers) = parts(&log.address);
+        let (mut name, servers) = parts(&log.address);
+        let directory = range.map(|_| format!("{name}.directory"));
+        if let Some(Range { number, count }) = range {
+            name = format!("{name}-{count}-{number}");
+        }
         let servers: Vec<ServerAddr> =
             servers.as_slice().to_server_addrs().map_err(failed("the address of the log"))?.collect();
         let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
@@ -162,6 +188,12 @@ impl Engine {
             options = options.user_and_password(plain(user), plain(password));
         }
         let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
+        let most = client.max_payload();
+        if most < LONGEST_MESSAGE {
+            return Err(Error(format!(
+                "NATS accepts only messages of {most} bytes: set max_payload to 1MB in its configuration"
+            )));
+        }
         let context = ContextBuilder::new().timeout(PATIENCE).ack_timeout(PATIENCE).build(client.clone());
         let stream = format!("{name}-0");
         let config = stream::Config {
@@ -176,6 +208,7 @@ impl Engine {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
             name,
+            directory,
             context,
             stream,
             events,
@@ -196,12 +229,17 @@ impl Engine {
     /// Returns the positions of the first message, the last one, and this site's last one.
     pub(super) async fn state(&self) -> Result<(u64, u64, u64), Error> {
         let info = self.stream.get_info().await.map_err(failed("NATS"))?;
-        let own = match self.stream.get_last_raw_message_by_subject(&self.subject).await {
-            Ok(message) => message.sequence,
-            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => 0,
-            Err(error) => return Err(failed("NATS")(error)),
-        };
+        let own = self.own().await?;
         Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
+    }
+
+    /// Returns the position of this site's last message, or 0.
+    async fn own(&self) -> Result<u64, Error> {
+        match self.stream.get_last_raw_message_by_subject(&self.subject).await {
+            Ok(message) => Ok(message.sequence),
+            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(0),
+            Err(error) => Err(failed("NATS")(error)),
+        }
     }
 
     pub(super) async fn carry_out(&self, ask: Ask) -> Result<Answer, Error> {
@@ -221,8 +259,14 @@ impl Engine {
     async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, Error> {
         let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
         let sent = self.context.send_publish(self.subject.clone(), message).await;
-        let stored = sent.map_err(failed("cannot append"))?.await.map_err(failed("cannot append"))?;
-        Ok(stored.sequence)
+        match sent.map_err(failed("cannot append"))?.await {
+            Ok(stored) => Ok(stored.sequence),
+            // If there is none, another site has removed it, because a copy covers it.
+            Err(error) if error.kind() == PublishErrorKind::WrongLastSequence && self.own().await? != 0 => {
+                Err(Error(TWIN.to_owned()))
+            }
+            Err(error) => Err(failed("cannot append")(error)),
+        }
     }
 
     async fn read(&self, after: u64) -> Result<Vec<Posted>, Error> {

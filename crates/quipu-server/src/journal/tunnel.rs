@@ -1,15 +1,20 @@
 //! Links through NATS: a stream of bytes between two sites, as messages with numbers.
 //!
 //! The frames of sites that use a journal do not need links, but reports, requests to homes and published messages do.
+//!
+//! Each message asks for a reply, which never comes. But if the other process has ended, NATS answers at once that nobody listens.
 
-use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
 use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
+use quipu_crdt::NodeName;
+use quipu_site::{Input, Message};
+use serde_bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
+use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
@@ -17,58 +22,117 @@ use super::Session;
 use super::nats::token;
 use crate::link::{self, Way};
 use crate::server::Server;
+use crate::shard::Handle;
 
 /// Longest time for the last words of a site that stops.
-const HURRY: Duration = Duration::from_millis(500);
+pub(super) const HURRY: Duration = Duration::from_millis(500);
 
 /// Most bytes of one message.
 const MOST: usize = 64 << 10;
 
 /// Connects to a site. Returns its answer's stream of bytes.
 pub(crate) async fn dial(
-    server: &Rc<RefCell<Server>>,
+    server: &Rc<Handle>,
     site: &str,
     hello: Vec<u8>,
 ) -> io::Result<(ReadHalf<DuplexStream>, WriteHalf<DuplexStream>)> {
     let session = server.borrow().session.upgrade();
     let session = session.ok_or_else(|| io::Error::other("no connection to the log"))?;
     let client = session.engine.client.clone();
-    let inbox = client.new_inbox();
-    let messages = client.subscribe(inbox.clone()).await.map_err(io::Error::other)?;
+    let here = Subject::from(client.new_inbox());
+    let messages = client.subscribe(here.clone()).await.map_err(io::Error::other)?;
     let mut headers = async_nats::HeaderMap::new();
-    headers.insert(REPLY_TO, inbox);
+    headers.insert(REPLY_TO, here.as_str());
     let subject = format!("{}.dial.{}", session.engine.name, token(site));
     let answer = client
         .request_with_headers(subject, headers, hello.into())
         .await
         .map_err(|_| io::Error::other("the site is not connected to the log"))?;
     let there = String::from_utf8_lossy(&answer.payload).into_owned();
-    Ok(begin(session, messages, there.into()))
+    Ok(begin(session, messages, [here, there.into()]))
+}
+
+impl Server {
+    /// Asks a site for a missing value, without a link.
+    pub(crate) fn ask_site(&self, site: NodeName, question: Vec<u8>) {
+        let Some(session) = self.session.upgrade() else { return };
+        let subject = format!("{}.dial.{}", session.engine.name, token(site.as_str()));
+        // A lost question is repeated.
+        spawn_local(async move { session.engine.client.publish(subject, question.into()).await });
+    }
+
+    /// Publishes a message of a client at all servers that only read the log.
+    pub(crate) fn publish_to_readers(&self, channel: &[u8], payload: &[u8]) {
+        let (channel, payload) = (Bytes::new(channel), Bytes::new(payload));
+        self.send_to_readers(Message::Published { channel, payload }.encode());
+    }
+
+    /// Sends a message to all servers that only read the log. If too many wait, it is lost.
+    pub(crate) fn send_to_readers(&self, message: Vec<u8>) {
+        if let Some(session) = self.session.upgrade() {
+            let _ = session.posts.try_send(message);
+        }
+    }
+}
+
+/// Sends published messages to the servers that only read.
+pub(super) async fn publish_all(session: Rc<Session>, mut posts: mpsc::Receiver<Vec<u8>>) {
+    let subject = Subject::from(format!("{}.published", session.engine.name));
+    while let Some(message) = or_end(&session, posts.recv()).await {
+        // One that is longer than NATS allows is lost.
+        let _ = session.engine.client.publish(subject.clone(), message.into()).await;
+    }
+}
+
+/// Delivers the published messages of other sites at a server that only reads.
+pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>) {
+    let subject = format!("{}.published", session.engine.name);
+    let Ok(mut messages) = session.engine.client.subscribe(subject).await else { return };
+    while let Some(message) = or_end(&session, messages.next()).await {
+        if let Some(Message::Published { .. }) = Message::decode(&message.payload) {
+            receive(&server, &message.payload).await;
+        }
+    }
+}
+
+/// Returns what comes next, or `None` if the session ends before.
+async fn or_end<T>(session: &Session, next: impl Future<Output = Option<T>>) -> Option<T> {
+    tokio::select! {
+        next = next => next,
+        () = session.ended() => None,
+    }
+}
+
+/// Passes on a message that has come without a link.
+async fn receive(server: &Rc<Handle>, message: &[u8]) {
+    link::wait_for_script(server).await;
+    server.borrow_mut().step(Input::Received(NodeName::new(""), message));
 }
 
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
-pub(super) async fn accept_all(server: Rc<RefCell<Server>>, session: Rc<Session>) {
+pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) {
     let client = session.engine.client.clone();
     let me = server.borrow().site.name();
     let subject = format!("{}.dial.{}", session.engine.name, token(me.as_str()));
     let Ok(mut calls) = client.subscribe(subject).await else { return };
-    loop {
-        let call = tokio::select! {
-            call = calls.next() => call,
-            () = session.ended() => None,
-        };
-        let Some(call) = call else { return };
+    while let Some(call) = or_end(&session, calls.next()).await {
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
-        let (Some(there), Some(reply)) = (there, call.reply) else { continue };
-        let inbox = client.new_inbox();
-        let Ok(messages) = client.subscribe(inbox.clone()).await else { return };
-        if client.publish(reply, inbox.into()).await.is_err() {
+        let (Some(there), Some(reply)) = (there, call.reply) else {
+            // A server that only reads lacks a value. It gets that through the log.
+            if let Some(Message::Lacks(_)) = Message::decode(&call.payload) {
+                receive(&server, &call.payload).await;
+            }
+            continue;
+        };
+        let here = Subject::from(client.new_inbox());
+        let Ok(messages) = client.subscribe(here.clone()).await else { return };
+        if client.publish(reply, here.to_string().into()).await.is_err() {
             return;
         }
-        let (reader, writer) = begin(Rc::clone(&session), messages, there.into());
+        let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
         let (server, hello) = (Rc::clone(&server), call.payload.to_vec());
         spawn_local(async move {
             // The other end reports the problem.
@@ -78,7 +142,7 @@ pub(super) async fn accept_all(server: Rc<RefCell<Server>>, session: Rc<Session>
 }
 
 /// Ends all links, so that the other sites notice at once that this one stops.
-pub(crate) async fn leave(server: &RefCell<Server>) {
+pub(crate) async fn leave(server: &Handle) {
     let Some(session) = server.borrow().session.upgrade() else { return };
     let links = session.links.take();
     for there in links {
@@ -88,11 +152,11 @@ pub(crate) async fn leave(server: &RefCell<Server>) {
     session.finish();
 }
 
-/// Begins to move the bytes of a link.
+/// Begins to move the bytes of a link between two subjects.
 fn begin(
     session: Rc<Session>,
     messages: Subscriber,
-    there: Subject,
+    [here, there]: [Subject; 2],
 ) -> (ReadHalf<DuplexStream>, WriteHalf<DuplexStream>) {
     session.links.borrow_mut().push(there.clone());
     let (near, far) = duplex(4 * MOST);
@@ -100,7 +164,7 @@ fn begin(
     spawn_local(async move {
         let client = session.engine.client.clone();
         tokio::select! {
-            _ = send_all(&client, reader, there.clone()) => {}
+            _ = send_all(&client, reader, [&here, &there]) => {}
             _ = receive_all(messages, writer) => {}
             () = session.ended() => {}
         }
@@ -111,19 +175,24 @@ fn begin(
     split(near)
 }
 
-async fn send_all(client: &Client, mut reader: ReadHalf<DuplexStream>, there: Subject) -> io::Result<()> {
+async fn send_all(
+    client: &Client,
+    mut reader: ReadHalf<DuplexStream>,
+    [here, there]: [&Subject; 2],
+) -> io::Result<()> {
     for number in 0_u32.. {
         let mut message = Vec::with_capacity(MOST);
         message.extend_from_slice(&number.to_le_bytes());
         if (&mut reader).take(MOST as u64).read_buf(&mut message).await? == 0 {
             break;
         }
-        client.publish(there.clone(), message.into()).await.map_err(io::Error::other)?;
+        let sent = client.publish_with_reply(there.clone(), here.clone(), message.into()).await;
+        sent.map_err(io::Error::other)?;
     }
     Ok(())
 }
 
-/// Receives bytes until a message is missing.
+/// Receives bytes until a message is missing. One without content says that nobody listens at the other end any more.
 async fn receive_all(mut messages: Subscriber, mut writer: WriteHalf<DuplexStream>) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else { break };

@@ -6,6 +6,7 @@
 use std::fmt::{self, Write as _};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{park_timeout, spawn};
@@ -17,6 +18,7 @@ use quipu_site::IN_SYNC;
 use super::import::{Import, ImportError};
 use super::source::{Source, answer, request};
 use crate::clock::steady;
+use crate::ranges::Ranges;
 use crate::server::Server;
 
 /// Time between two attempts to connect, and between two signs of life.
@@ -24,6 +26,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Time between two looks at the progress while a client waits for its end.
 const SHORT: Duration = Duration::from_millis(5);
+
+/// Most commands that are executed together.
+const MOST: usize = 1000;
 
 /// Time after which a link that says nothing is lost, as in Redis.
 const SILENCE: Duration = Duration::from_mins(1);
@@ -33,6 +38,8 @@ pub(crate) struct Target {
     address: String,
     password: Option<String>,
     port: u16,
+    /// Its slots, if it has a part of a cluster's keys.
+    slots: Option<Vec<RangeInclusive<u16>>>,
 }
 
 impl Target {
@@ -40,7 +47,10 @@ impl Target {
         let port = server.port;
         let bound = server.config.bind.first().copied().filter(|address| !address.is_unspecified());
         let address = SocketAddr::new(bound.unwrap_or(Ipv4Addr::LOCALHOST.into()), port).to_string();
-        Self { address, password: server.config.password.clone(), port }
+        let slots =
+            |ranges: &Ranges| server.held().into_iter().map(|range| ranges.range(range).slots()).collect();
+        let slots = server.ranges.as_ref().map(slots);
+        Self { address, password: server.config.password.clone(), port, slots }
     }
 }
 
@@ -64,8 +74,10 @@ pub(crate) struct Progress {
     is_whole: AtomicBool,
     /// True if clients have written here since the copy began, or another site has changed something.
     has_writes: AtomicBool,
-    /// The place in the changes of the Redis, in bytes.
+    /// The place in the changes of the Redis up to which they are executed here, in bytes.
     offset: AtomicU64,
+    /// The same of what has arrived. The site may not have executed it yet.
+    arrived: AtomicU64,
     /// The place up to which the thread must come before it ends, if it is known.
     end: AtomicU64,
     /// The time of the latest bytes, by [`steady`].
@@ -123,12 +135,12 @@ impl Server {
         let Some(Following { source: Source { host, port, .. }, progress }) = &self.following else { return };
         let (stage, problem) = (progress.stage(), progress.problem());
         if stage == Stage::Follows {
-            self.reports.state(&format!("{host}:{port}"), IN_SYNC);
+            self.shard.reports.state(&format!("{host}:{port}"), IN_SYNC);
         } else if !problem.is_empty() {
-            self.reports.state(&format!("{host}:{port}"), &problem);
+            self.shard.reports.state(&format!("{host}:{port}"), &problem);
         }
         if stage == Stage::Ended && progress.stops.load(Relaxed) {
-            self.reports.forget(&format!("{host}:{port}"));
+            self.shard.reports.forget(&format!("{host}:{port}"));
             self.following = None;
             self.news.send_modify(|times| *times += 1);
         }
@@ -145,7 +157,7 @@ impl Progress {
         }
     }
 
-    /// Returns the place in the changes of the Redis, in bytes.
+    /// Returns the place up to which the changes of the Redis are executed here, in bytes.
     pub(crate) fn offset(&self) -> u64 {
         self.offset.load(Relaxed)
     }
@@ -269,8 +281,7 @@ impl Follower {
         }
         if let Some(import) = &mut import {
             // The server is stopping if this fails.
-            let _ = import.finish();
-            self.note(import);
+            let _ = self.finish(import);
         }
         self.progress.set(Stage::Ended);
     }
@@ -299,7 +310,7 @@ impl Follower {
             // Not every server knows all of them.
             let _ = answer(&mut input)?;
         }
-        let offset = self.progress.offset.load(Relaxed) + 1;
+        let offset = self.progress.arrived.load(Relaxed) + 1;
         let (name, from) = match history {
             Some(name) => (name.clone(), offset.to_string()),
             None => ("?".to_owned(), "-1".to_owned()),
@@ -313,7 +324,7 @@ impl Follower {
                 let is_again = history.take().is_some() || import.summary().keys > 0;
                 input = self.copy(import, input, is_again)?;
                 *history = Some(name.to_owned());
-                self.progress.offset.store(offset, Relaxed);
+                self.progress.arrived.store(offset, Relaxed);
             }
             ["CONTINUE"] => {}
             ["CONTINUE", name] => *history = Some(name.to_owned()),
@@ -327,6 +338,9 @@ impl Follower {
         *lock(&self.progress.own) = stream.local_addr()?.to_string();
         let mut import = Import::new(stream, self.target.password.as_deref(), true)?;
         import.takes_late = true;
+        if let Some(slots) = &self.target.slots {
+            import.take_only(slots.clone());
+        }
         Ok(import)
     }
 
@@ -385,8 +399,8 @@ impl Follower {
         output.set_read_timeout(Some(PAUSE))?;
         self.progress.set(Stage::Follows);
         lock(&self.progress.problem).clear();
-        let begin = self.progress.offset.load(Relaxed).wrapping_sub(input.place());
-        let (mut silent, mut acknowledged) = (0, 0);
+        let begin = self.progress.arrived.load(Relaxed).wrapping_sub(input.place());
+        let (mut silent, mut acknowledged, mut unanswered) = (0, 0, 0);
         loop {
             let mut is_asked = false;
             match input.command() {
@@ -397,15 +411,15 @@ impl Follower {
                         b"replconf" => is_asked = true,
                         _ => import.run(&words)?,
                     }
-                    silent = 0;
-                    self.progress.offset.store(begin.wrapping_add(input.place()), Relaxed);
+                    (silent, unanswered) = (0, unanswered + 1);
+                    self.progress.arrived.store(begin.wrapping_add(input.place()), Relaxed);
                 }
                 Ok(None) => return Ok(()),
                 Err(Error::Source(error))
                     if [ErrorKind::WouldBlock, ErrorKind::TimedOut].contains(&error.kind()) =>
                 {
                     input.rewind();
-                    import.finish()?;
+                    unanswered = MOST;
                     silent += 1;
                     if silent > SILENCE.as_secs() {
                         return Err(End::Lost("the Redis says nothing".to_owned()));
@@ -413,9 +427,9 @@ impl Follower {
                 }
                 Err(error) => return Err(error.into()),
             }
-            if !input.has_more() {
-                import.flush()?;
-                self.note(import);
+            if !input.has_more() || unanswered >= MOST {
+                self.finish(import)?;
+                unanswered = 0;
             }
             if is_asked || steady() > acknowledged + 1000 {
                 acknowledged = steady();
@@ -423,6 +437,14 @@ impl Follower {
                 request(output, &["REPLCONF", "ACK", &offset])?;
             }
         }
+    }
+
+    /// Waits until everything that has arrived is executed here.
+    fn finish(&self, import: &mut Import) -> Result<(), ImportError> {
+        import.finish()?;
+        self.progress.offset.store(self.progress.arrived.load(Relaxed), Relaxed);
+        self.note(import);
+        Ok(())
     }
 
     fn note(&self, import: &Import) {

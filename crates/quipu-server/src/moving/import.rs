@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::TcpStream;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
@@ -11,6 +12,8 @@ use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
 use super::newer;
 use super::pipe::Pipe;
 use crate::clock;
+use crate::commands::Known;
+use crate::ranges::slot;
 
 /// Most keys that a summary names for each reason.
 const NAMED: usize = 10;
@@ -81,6 +84,20 @@ pub struct LeftOut {
 }
 
 impl Summary {
+    /// Adds the result of another server.
+    pub fn add(&mut self, other: &Self) {
+        self.keys += other.keys;
+        self.libraries = self.libraries.max(other.libraries);
+        self.commands += other.commands;
+        self.expired = self.expired.max(other.expired);
+        self.checked += other.checked;
+        for (reason, more) in &other.left_out {
+            let left_out = self.left_out.entry(reason.clone()).or_default();
+            left_out.count += more.count;
+            left_out.names.extend(more.names.iter().take(NAMED - left_out.names.len().min(NAMED)).cloned());
+        }
+    }
+
     fn leave_out(&mut self, reason: impl Into<String>, name: &[u8]) {
         let left_out = self.left_out.entry(reason.into()).or_default();
         left_out.count += 1;
@@ -108,6 +125,8 @@ pub struct Import {
     pipe: Pipe<Sent>,
     /// True if keys that exist are replaced.
     replaces: bool,
+    /// The slots whose keys are imported, if the server has a part of a cluster's keys.
+    slots: Option<Vec<RangeInclusive<u16>>>,
     /// The selected database, unless a command of a file can have changed it.
     database: Option<u64>,
     /// The time by which all deadlines are moved.
@@ -128,6 +147,7 @@ impl Import {
         let mut import = Self {
             pipe,
             replaces,
+            slots: None,
             database: None,
             shift: 0,
             takes_late: false,
@@ -142,6 +162,16 @@ impl Import {
         Ok(import)
     }
 
+    /// Leaves out the keys of other slots, which belong to other servers.
+    pub fn take_only(&mut self, slots: Vec<RangeInclusive<u16>>) {
+        self.slots = Some(slots);
+    }
+
+    /// Returns true if the server has a key.
+    fn takes(&self, key: &[u8]) -> bool {
+        self.slots.as_ref().is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
+    }
+
     /// Returns the result so far. It lacks the commands that the server has not replied to yet.
     pub const fn summary(&self) -> &Summary {
         &self.summary
@@ -153,11 +183,6 @@ impl Import {
 
     pub(super) const fn replaces(&self) -> bool {
         self.replaces
-    }
-
-    /// Sends everything, without waiting for the replies.
-    pub(super) fn flush(&mut self) -> Result<(), ImportError> {
-        Ok(self.pipe.flush()?)
     }
 
     /// Waits for all replies.
@@ -199,6 +224,7 @@ impl Import {
     /// Imports a part of an RDB file of a version.
     pub(super) fn add(&mut self, item: Item, version: u32) -> Result<(), ImportError> {
         match item {
+            Item::Value(piece) if !self.takes(&piece.key) => Ok(()),
             Item::Value(piece) if piece.continues => self.add_more(&piece, version),
             Item::Value(piece) => self.add_key(piece, version),
             Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Sent::Library),
@@ -284,6 +310,12 @@ impl Import {
     }
 
     fn run_known(&mut self, name: Vec<u8>, words: &[&[u8]]) -> Result<(), ImportError> {
+        if self.slots.is_some() {
+            let keys = Known::find(words).map(|command| command.keys(words)).unwrap_or_default();
+            if !keys.is_empty() && !keys.iter().any(|key| self.takes(key)) {
+                return Ok(());
+            }
+        }
         if self.takes_late && name == b"xadd" && words.len() > 2 {
             let words = [&words[..2], &[b"LATE"], &words[2..]].concat();
             return self.send(&words, Sent::Command(name));

@@ -53,10 +53,6 @@ impl<T> Pipe<T> {
         self.sent.len() >= COMMANDS || self.bytes >= BYTES
     }
 
-    pub(super) fn flush(&mut self) -> io::Result<()> {
-        self.commands.flush()
-    }
-
     /// Reads the next reply: its texts and numbers, or its error. Returns `None` if there is a reply to every command.
     pub(super) fn receive(&mut self) -> io::Result<Option<(T, Result<Texts, String>)>> {
         let Some((about, size)) = self.sent.pop_front() else { return Ok(None) };

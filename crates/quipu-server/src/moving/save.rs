@@ -1,6 +1,5 @@
 //! `dump.rdb`: the content as a file that Redis 7.0 loads.
 
-use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
@@ -16,6 +15,7 @@ use tokio::time::sleep;
 use crate::clock;
 use crate::resp;
 use crate::server::Server;
+use crate::shard::Handle;
 
 /// The name of the file in the data folder.
 pub(crate) const NAME: &str = "dump.rdb";
@@ -61,10 +61,10 @@ impl Saves {
 }
 
 /// Saves the content whenever somebody requests it.
-pub(crate) async fn save_all(server: Rc<RefCell<Server>>) {
+pub(crate) async fn save_all(server: Rc<Handle>) {
     let (wake, folder) = {
         let server = server.borrow();
-        (Rc::clone(&server.saves.wake), server.config.data.clone())
+        (Rc::clone(&server.saves.wake), server.folder.clone())
     };
     loop {
         while server.borrow().saves.is_running() {
@@ -87,7 +87,7 @@ pub(crate) async fn save_all(server: Rc<RefCell<Server>>) {
     }
 }
 
-async fn save(server: &RefCell<Server>, folder: PathBuf) -> io::Result<()> {
+async fn save(server: &Handle, folder: PathBuf) -> io::Result<()> {
     let (sender, pieces) = sync_channel(WAITING);
     let file = spawn_blocking(move || write(&folder, &pieces));
     loop {
@@ -151,7 +151,7 @@ impl Server {
     pub(crate) fn open_saved(&mut self, out: &mut resp::Writer) {
         use quipu_store::Output;
         let open = || {
-            let file = File::open(self.config.data.join(NAME))?;
+            let file = File::open(self.folder.join(NAME))?;
             let size = file.metadata()?.len();
             io::Result::Ok((file, size))
         };

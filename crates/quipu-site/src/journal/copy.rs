@@ -192,6 +192,7 @@ impl Site {
     /// Begins a copy if one is due, or ends it. Reads the newest one if that has changes which never arrived here.
     pub(super) fn save_to_journal(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let is_first = self.peers.iter().all(|(name, peer)| !peer.is_on_journal() || *name > self.name());
+        let may_save = !self.only_reads();
         let is_whole = !self.is_loading() && self.waiting.is_empty();
         let (least, flushes) = (self.settings.copy_after, self.store.flushes());
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
@@ -204,7 +205,7 @@ impl Site {
             journal.lacks = None;
         }
         let has_grown = journal.grown > least.max(journal.size) || journal.flushes != flushes;
-        let is_due = journal.must_save || is_first && has_grown;
+        let is_due = may_save && (journal.must_save || is_first && has_grown);
         // An older copy must not take the place of one that another site has completed meanwhile.
         let newest = journal.copied.as_ref().map_or(0, |copied| copied.position);
         match &mut journal.saving {

@@ -87,7 +87,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 28] = [
+pub(crate) const CLASSES: [Class; 29] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -168,6 +168,13 @@ pub(crate) const CLASSES: [Class; 28] = [
     Class { name: "a journal that loses its end", kills: true, event: Event::Fallback, ..JOURNAL },
     Class { name: "a journal and sites without disks", kills: true, event: Event::Diskless, ..JOURNAL },
     Class {
+        name: "a journal and patches",
+        clients: Clients::Strings,
+        kills: true,
+        event: Event::Cut,
+        ..JOURNAL
+    },
+    Class {
         name: "sites that change from links to a journal and back",
         kills: true,
         event: Event::Switch,
@@ -199,6 +206,7 @@ fn play(world: &mut World) -> Result<(), String> {
             continue;
         };
         match world.rng.u8(..100) {
+            0..33 if world.places[site].only_reads => {}
             0..33 => world.use_site(site),
             33..62 => (0..3).for_each(|_| _ = world.deliver()),
             62..82 => world.round(site),
@@ -230,6 +238,7 @@ fn play(world: &mut World) -> Result<(), String> {
         world.check_stocks()?;
     }
     world.check()?;
+    world.check_readers()?;
     if world.class.event == Event::Switch {
         for site in 0..world.places.len() {
             world.places[site].is_on_journal = true;
@@ -293,7 +302,7 @@ impl World {
                 self.now += 300_000;
                 self.tell(|| "some minutes pass".to_owned());
             }
-            Event::Join if self.places.len() < 5 => {
+            Event::Join if self.places.len() < 5 + usize::from(self.class.journal) => {
                 let site = self.add_place(Folder::default());
                 self.start(site);
             }

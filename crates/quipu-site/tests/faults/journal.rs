@@ -144,6 +144,8 @@ impl World {
     /// Ends the session of a site whose process has ended.
     pub(crate) fn leave_journal(&mut self, at: usize) {
         self.journal.end_session(at);
+        // All links have ended, but sites that only read ask without one.
+        self.network.retain(|(_, to, _)| *to != at);
     }
 
     /// Lets the engine answer one request. Returns false if there is none that it can answer.
@@ -167,6 +169,9 @@ impl World {
         }
         let fault = if self.class.loses { self.rng.u8(..30) } else { u8::MAX };
         let site = NodeName::new(&self.places[at].name);
+        if self.places[at].only_reads && matches!(ask, Ask::Append(..) | Ask::Save(_) | Ask::Trim(_)) {
+            self.problem.get_or_insert(format!("s{at} only reads, and changes the journal"));
+        }
         let is_trim = matches!(ask, Ask::Trim(_));
         match &ask {
             Ask::Save(CopyStep::End(position)) => self.tell(|| format!("s{at} has copied up to {position}")),
@@ -237,6 +242,36 @@ impl World {
         }
         let found = self.site(at).store.version();
         Err(format!("a new site finds {found:?} in the journal instead of {version:?}"))
+    }
+
+    /// Starts a site that only reads the journal.
+    pub(crate) fn add_reader(&mut self) {
+        let at = self.add_place(Folder::default());
+        self.places[at].only_reads = true;
+        self.start(at);
+    }
+
+    /// Returns the site of this name if `at` only reads. It asks sites without a link.
+    pub(crate) fn asked_by_reader(&self, at: usize, name: NodeName) -> Option<usize> {
+        let is_asked = |other: &usize| self.places[*other].site.is_some() && self.is_named(*other, name);
+        (0..self.places.len()).filter(|_| self.places[at].only_reads).find(is_asked)
+    }
+
+    /// Checks that no other site knows those that only read.
+    pub(crate) fn check_readers(&mut self) -> Result<(), String> {
+        let readers: Vec<usize> = (0..self.places.len()).filter(|at| self.places[*at].only_reads).collect();
+        for reader in readers {
+            let (name, life) = (self.places[reader].name.clone(), self.site(reader).store.id());
+            for at in self.running() {
+                let site = self.site(at);
+                let is_known =
+                    site.peer(NodeName::new(&name)).is_some() || site.members().contains_key(&name);
+                if is_known || site.store.version().of(life) > 0 {
+                    return Err(format!("s{at} knows {name}, which only reads"));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Takes the engine back to what it had synced last.

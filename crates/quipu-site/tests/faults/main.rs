@@ -97,6 +97,7 @@ mod class {
         journal_and_joins: "a journal and sites that join",
         journal_and_power: "a journal that loses its end",
         journal_and_no_disks: "a journal and sites without disks",
+        journal_and_patches: "a journal and patches",
         journal_and_links: "sites that change from links to a journal and back",
         everything: "everything but damage",
     }

@@ -71,6 +71,8 @@ pub(crate) struct Place {
     peers: Vec<String>,
     /// True if the site uses the journal from its next start on.
     pub(crate) is_on_journal: bool,
+    /// True if the site only reads the journal.
+    pub(crate) only_reads: bool,
 }
 
 impl World {
@@ -104,6 +106,9 @@ impl World {
             world.start(at);
             world.sync(at);
             (0..at).for_each(|other| world.connect(at, other));
+        }
+        if class.journal {
+            world.add_reader();
         }
         world.calm().expect("no fault has happened");
         if class.event == Event::Expiry {
@@ -139,6 +144,7 @@ impl World {
             format,
             peers,
             is_on_journal,
+            only_reads: false,
         });
         at
     }
@@ -182,8 +188,9 @@ impl World {
             opened.store.remember_ids(IDS);
         }
         let is_on_journal = self.places[at].is_on_journal;
+        let address = if self.places[at].only_reads { String::new() } else { at.to_string() };
         let settings = Settings {
-            address: if is_on_journal { format!("{ON_JOURNAL}{at}") } else { at.to_string() },
+            address: if is_on_journal { format!("{ON_JOURNAL}{address}") } else { address },
             peers: if is_on_journal { Vec::new() } else { self.places[at].peers.clone() },
             cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_journal),
             copy_after: 25 * self.class.keeps as u64,
@@ -300,7 +307,7 @@ impl World {
                     _ if other == at && self.is_named(one, name) => Some(one),
                     _ => None,
                 });
-                if let Some(to) = linked {
+                if let Some(to) = linked.or_else(|| self.asked_by_reader(at, name)) {
                     self.send(at, to, message);
                 }
             }
@@ -335,7 +342,7 @@ impl World {
         }
     }
 
-    fn is_named(&self, at: usize, name: NodeName) -> bool {
+    pub(crate) fn is_named(&self, at: usize, name: NodeName) -> bool {
         self.places[at].name == name.as_str()
     }
 

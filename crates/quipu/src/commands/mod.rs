@@ -58,6 +58,8 @@ pub enum Command {
     Forget(sites::ForgetCommand),
     /// Move the home, which decides who gets an element or a lock
     Home(sites::HomeCommand),
+    /// Move a range of keys to another server of a cluster with --ranges
+    Move(sites::MoveCommand),
     /// Copy the data folder of a running site
     Backup(backup::BackupCommand),
     /// Import the files of Redis and Valkey into a running server
@@ -94,6 +96,7 @@ impl Cli {
             Command::Members(command) => return command.run(),
             Command::Forget(command) => return command.run(),
             Command::Home(command) => return command.run(),
+            Command::Move(command) => return command.run(),
             Command::Backup(command) => return command.run(),
             Command::Import(command) => return command.run(),
             Command::Repair(command) => return command.run(),

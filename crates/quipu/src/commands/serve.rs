@@ -3,6 +3,8 @@
 mod file;
 mod http;
 mod messages;
+mod processes;
+mod ranges;
 mod shared_log;
 mod tls;
 
@@ -19,9 +21,11 @@ use quipu_server::{
 
 use crate::exit::Exit;
 use crate::memory::allocated;
+use crate::terminal::say;
 use file::Line;
 use http::HttpFlags;
 use messages::{Form, Messages};
+use ranges::{RangeFlags, check_folder};
 use shared_log::LogFlags;
 use tls::TlsFlags;
 
@@ -59,12 +63,15 @@ Examples:
   quipu serve --site tokyo --port 7002 --data ./tokyo --peer 127.0.0.1:6379
   quipu serve --data ./backup --port 7009 --alone
   quipu serve --bind 0.0.0.0 --requirepass PASSWORD --secret SECRET --fsync always
+  quipu serve --cores 4 --port 7000
   quipu serve --port 0 --tls-port 6379 --tls-cert-file cert.pem --tls-key-file key.pem
 
 Each flag can also be set by an environment variable (QUIPU_PORT for --port) or in the file given by --config.
 Ctrl-C and SIGTERM stop the server cleanly.";
 
 const PORT: u16 = 6379;
+
+const STOPPED: &str = "stopped; all changes are on disk";
 
 /// The settings. Flags, the environment and the file can each set some of them.
 #[derive(Args, Clone, Debug)]
@@ -86,6 +93,8 @@ struct Settings {
     peer: Vec<Given<Address>>,
     #[command(flatten)]
     log: LogFlags,
+    #[command(flatten)]
+    ranges: RangeFlags,
     /// Address under which other sites reach this one [default: the first --bind with the port]
     #[arg(long, value_name = "HOST:PORT", env = "QUIPU_ANNOUNCE")]
     announce: Option<Given<Address>>,
@@ -226,8 +235,23 @@ impl ServeCommand {
             }
             None => settings.clone().config(),
         };
-        let messages = Messages::new(value(settings.log_format), value(settings.logfile));
+        settings.log.check()?;
+        let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
         messages.check().map_err(Exit::usage)?;
+        let plan = settings.ranges.plan(&config)?;
+        check_folder(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
+        let is_one_of_several = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
+        let config = match plan {
+            None => config,
+            Some(plan) => {
+                let Some(place) = plan.place()? else { return processes::run(&config, &plan, &messages) };
+                if is_one_of_several {
+                    processes::end_with_parent();
+                    messages.name(&format!("process {place}: "));
+                }
+                plan.config(config, place)
+            }
+        };
         let messages = Rc::new(messages);
         let former = match (self.rename, self.beside) {
             (true, _) => Former::Leaves,
@@ -239,7 +263,9 @@ impl ServeCommand {
         let (level, introduction) = (config.level, Introduction::of(&config));
         let ready = move |ready: &Ready| {
             ready.notes.iter().for_each(|note| at_start.write(Level::Warning, note));
-            if level <= Level::Notice {
+            if is_one_of_several {
+                say(processes::READY);
+            } else if level <= Level::Notice {
                 at_start.write(Level::Notice, &introduction.text(ready));
             }
         };
@@ -247,8 +273,8 @@ impl ServeCommand {
             StartError::Unsaved { .. } => Exit::crash(error),
             _ => Exit::usage(error),
         })?;
-        if level <= Level::Notice {
-            messages.write(Level::Notice, "stopped; all changes are on disk");
+        if !is_one_of_several && level <= Level::Notice {
+            messages.write(Level::Notice, STOPPED);
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -263,6 +289,7 @@ struct Introduction {
     /// The flag with which others join.
     joins: &'static str,
     login: &'static str,
+    example: &'static str,
     /// The line about encrypted connections, and the options with which `redis-cli` needs them.
     tls: (String, &'static str),
 }
@@ -274,21 +301,28 @@ impl Introduction {
             data: config.data.clone(),
             fsync: config.fsync,
             peers: config.peers.clone(),
-            joins: if config.log.is_some() { "the same --log" } else { "--peer" },
+            joins: if config.log.is_some() || config.ranges.is_some() { "the same --log" } else { "--peer" },
             login: if config.password.is_some() { " -a PASSWORD" } else { "" },
+            example: if config.log.as_ref().is_some_and(|log| log.only_reads) {
+                "GET likes:42"
+            } else if config.ranges.is_some() {
+                "-c INCR likes:42"
+            } else {
+                "INCR likes:42"
+            },
             tls: tls::hints(&config.tls, config.has_only_tls()),
         }
     }
 
     fn text(&self, Ready { site, port, others, http, .. }: &Ready) -> String {
-        let Self { host, data, fsync, peers, joins, login, tls: (encrypted, tls) } = self;
+        let Self { host, data, fsync, peers, joins, login, example, tls: (encrypted, tls) } = self;
         let peers = if others.is_empty() { peers } else { others };
         let peers =
             if peers.is_empty() { format!("none yet; others join with {joins}") } else { peers.join(", ") };
         let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
         let option = if *port == PORT { String::new() } else { format!(" -p {port}") };
         format!(
-            "site {site} listens on {host}:{port}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} INCR likes:42",
+            "site {site} listens on {host}:{port}{encrypted}\ndata   {} (fsync {fsync})\npeers  {peers}{http}\ntry    redis-cli{option}{tls}{login} {example}",
             data.display()
         )
     }
@@ -345,6 +379,7 @@ impl Settings {
             data: first(self.data, other.data),
             peer: first_list(self.peer, other.peer),
             log: self.log.or(other.log),
+            ranges: self.ranges.or(other.ranges),
             announce: first(self.announce, other.announce),
             fsync: first(self.fsync, other.fsync),
             requirepass: first(self.requirepass, other.requirepass),
@@ -375,6 +410,7 @@ impl Settings {
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
             peers: values(self.peer).into_iter().map(|address| address.0).collect(),
             log: self.log.settings(),
+            ranges: None,
             announce: value(self.announce).map(|address| address.0),
             fsync: value(self.fsync).unwrap_or(Fsync::Everysec),
             password: value(self.requirepass),

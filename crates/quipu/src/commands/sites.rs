@@ -1,18 +1,20 @@
-//! `quipu members`, `quipu forget` and `quipu home`: commands for a running server.
+//! `quipu members`, `quipu forget`, `quipu home` and `quipu move`: commands for running servers.
 
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::Duration;
 
 use clap::Args;
 use quipu_server::connect;
 
 use super::connection::Connection;
 use crate::exit::Exit;
-use crate::terminal::say;
+use crate::terminal::{LiveLine, present, say};
 
 /// The address and password of a running server.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub(super) struct Server {
     /// Any site of the cluster
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
@@ -21,6 +23,10 @@ pub(super) struct Server {
     #[arg(long, value_name = "PASSWORD", env = "QUIPU_REQUIREPASS", hide_env_values = true)]
     pub(super) requirepass: Option<String>,
 }
+
+/// Longest time in which a server must receive a range, and the interval between two looks.
+const PATIENCE: Duration = Duration::from_mins(10);
+const LOOK: Duration = Duration::from_millis(100);
 
 /// Parts of errors, with the cause and the cure.
 const CURES: [(&str, &str); 5] = [
@@ -32,7 +38,7 @@ const CURES: [(&str, &str); 5] = [
 ];
 
 /// The same, with what encrypted connections and users need.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 struct Access {
     #[command(flatten)]
     server: Server,
@@ -80,6 +86,18 @@ pub struct HomeCommand {
     access: Access,
 }
 
+/// Move a range of keys to another server of a cluster with --ranges. Clients are served meanwhile.
+#[derive(Args, Debug)]
+pub struct MoveCommand {
+    /// Number of the range
+    range: u16,
+    /// The server that gets the range. --server is the one that holds it now
+    #[arg(long, value_name = "HOST:PORT")]
+    to: String,
+    #[command(flatten)]
+    access: Access,
+}
+
 impl MembersCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let words = self.access.ask(&["QUIPU.MEMBERS"])?;
@@ -88,6 +106,9 @@ impl MembersCommand {
         }
         // Releases before format 5 have no such line.
         let info = self.access.ask(&["INFO", "replication"])?.concat();
+        if info.contains("slave_read_only:1") {
+            say("the asked server only reads the log of these sites");
+        }
         let kept = info.lines().find_map(|line| line.strip_prefix("format_kept_for:")).unwrap_or_default();
         for site in kept.split(',').filter(|site| !site.is_empty()) {
             say(format!("{site} keeps the older format: it runs an older Quipu, or is not linked"));
@@ -99,8 +120,8 @@ impl MembersCommand {
 impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         match &*self.access.ask(&["QUIPU.FORGET", &self.site])?.concat() {
-            "1" => say(format!("{} is forgotten", self.site)),
-            _ => return Err(Exit::usage(format!("there is no site `{}`; see `quipu members`", self.site))),
+            "0" => return Err(Exit::usage(format!("there is no site `{}`; see `quipu members`", self.site))),
+            _ => say(format!("{} is forgotten", self.site)),
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -115,7 +136,52 @@ impl HomeCommand {
     }
 }
 
+impl MoveCommand {
+    #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
+    pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
+        let (range, from) = (self.range.to_string(), &self.access);
+        let mut to = from.clone();
+        to.server.server.clone_from(&self.to);
+        let id = ["CLUSTER", "MYID"];
+        if from.ask(&id)? == to.ask(&id)? {
+            return Err(Exit::usage("--server and --to are the same server"));
+        }
+        let mut left = from.held()?;
+        if !left.contains(&range) {
+            let problem =
+                format!("{} does not hold range {range}, only {}", from.server.server, left.join(","));
+            return Err(Exit::usage(problem));
+        }
+        left.retain(|held| *held != range);
+        if left.is_empty() {
+            return Err(Exit::usage(
+                "this is the last range of its server: start another server with --hold, and stop this one",
+            ));
+        }
+        let held = to.held()?;
+        to.ask(&["CONFIG", "SET", "hold", &format!("{},{range}", held.join(","))])?;
+        let (begin, mut line) = (present(), LiveLine::new());
+        // The server refuses until another one has the content.
+        while let Err(problem) = from.ask(&["CONFIG", "SET", "hold", &left.join(",")]) {
+            if begin.elapsed() > PATIENCE {
+                return Err(problem);
+            }
+            line.tell(|| format!("{} receives range {range}", self.to));
+            sleep(LOOK);
+        }
+        line.finish();
+        say(format!("{} holds range {range}", self.to));
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
 impl Access {
+    /// Returns the numbers of the ranges that a server holds.
+    fn held(&self) -> Result<Vec<String>, Exit> {
+        let setting = self.ask(&["CONFIG", "GET", "hold"])?.pop().unwrap_or_default();
+        Ok(setting.split(',').map(str::to_owned).collect())
+    }
+
     /// Sends a command and returns the texts and numbers of its reply in order.
     fn ask(&self, words: &[&str]) -> Result<Vec<String>, Exit> {
         let failed = |error: std::io::Error| Exit::usage(self.problem(&error));

@@ -59,6 +59,17 @@ fn an_eviction_removes_the_key_at_all_sites() {
 }
 
 #[test]
+fn a_client_needs_no_memory_for_replies_that_it_has_read() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
+    let before = figure(&mut client, "used_memory");
+    let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
+    assert!(readers.iter_mut().all(|reader| reader.call("GET k").ends_with("x\"")));
+    wait_for("the memory", || (figure(&mut client, "used_memory") < before + 1_000_000).then_some(()));
+}
+
+#[test]
 fn room_that_the_log_keeps_for_later_does_not_count() {
     let site = Site::start("paris", "");
     let mut client = site.client();

@@ -51,16 +51,17 @@ impl Source {
     }
 }
 
-/// Returns `SET key value` as a server sends it.
-fn set(key: &str, value: &str) -> String {
-    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${}\r\n{value}\r\n", key.len(), value.len())
+/// Returns a command as a server sends it.
+fn request(line: &str) -> String {
+    let words: Vec<String> = line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    format!("*{}\r\n{}", words.len(), words.concat())
 }
 
 #[test]
 fn the_end_waits_for_changes_that_are_on_their_way() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
-    let (mut link, before, after) = (source.copy(b""), set("a", "1"), set("b", "2"));
+    let (mut link, before, after) = (source.copy(b""), request("SET a 1"), request("SET b 2"));
     link.write_all(before.as_bytes()).unwrap();
     client.until("GET a", |reply| reply == "\"1\"");
     client.send(b"REPLICAOF NO ONE\r\n");
@@ -70,6 +71,19 @@ fn the_end_waits_for_changes_that_are_on_their_way() {
     link.write_all(after.as_bytes()).unwrap();
     assert_eq!(client.reply(), "+OK");
     client.expect(&[("GET b", "\"2\"")]);
+}
+
+#[test]
+fn the_shown_place_is_that_of_executed_changes() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let (mut link, change) = (source.copy(b""), request("SET a 1"));
+    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.expect(&[("CLIENT PAUSE 500 WRITE", "+OK")]);
+    link.write_all(change.as_bytes()).unwrap();
+    let place = format!("slave_repl_offset:{}\\r", change.len());
+    client.until("INFO replication", |reply| reply.contains(&place));
+    client.expect(&[("GET a", "\"1\"")]);
 }
 
 #[test]
@@ -94,10 +108,7 @@ fn a_second_copy_comes_into_the_same_databases() {
     let (source, mut client) = Source::follow(&site);
     let mut link = source.copy(b"\x00\x01k\x011");
     // The link is lost within a transaction.
-    link.write_all(
-        format!("*2\r\n$6\r\nSELECT\r\n$1\r\n3\r\n{}*1\r\n$5\r\nMULTI\r\n", set("a", "1")).as_bytes(),
-    )
-    .unwrap();
+    link.write_all(["SELECT 3", "SET a 1", "MULTI"].map(request).concat().as_bytes()).unwrap();
     client.expect(&[("SELECT 3", "+OK")]);
     client.until("GET a", |reply| reply == "\"1\"");
     drop(link);
@@ -120,4 +131,25 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     let _link = source.copy(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| reply.contains("would undo what clients have written"));
     client.expect(&[("GET own", "\"1\""), ("REPLICAOF NO ONE", "+OK")]);
+}
+
+#[test]
+fn a_group_continues_after_what_the_source_has_handed_out() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let mut link = source.copy(b"");
+    let claim =
+        |id| format!("XCLAIM x g ann 0 {id} TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID {id}");
+    for line in [
+        "XADD x 1-1 f a",
+        "XADD x 2-1 f b",
+        "XADD x 3-1 f c",
+        "XGROUP CREATE x g 0",
+        &claim("1-1"),
+        &claim("2-1"),
+    ] {
+        link.write_all(request(line).as_bytes()).unwrap();
+    }
+    client.until("XINFO GROUPS x", |reply| reply.ends_with("\"entries-read\" :2 \"lag\" :1]]"));
+    client.expect(&[("XREADGROUP GROUP g ann STREAMS x >", "*[*[\"x\" *[*[\"3-1\" *[\"f\" \"c\"]]]]]")]);
 }

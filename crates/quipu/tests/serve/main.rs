@@ -18,6 +18,7 @@ mod messages;
 mod moving;
 mod prometheus;
 mod proxy;
+mod ranges;
 mod redis;
 mod repair;
 mod settings;

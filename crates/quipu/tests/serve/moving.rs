@@ -1,12 +1,12 @@
 //! Moving from Redis and to it, with the installed Redis 7.0, and backups.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use crate::redis::{Redis, parts};
-use crate::{Client, Folder, Site, program};
+use crate::{Client, Folder, Site, program, wait_for};
 
 /// Number of keys of each kind in each database.
 const KEYS: usize = 60;
@@ -141,6 +141,21 @@ fn the_commands_of_an_append_only_file_are_imported() {
     let (code, output) = import(&folder, &site, &[]);
     assert_eq!(code, 0, "{output}");
     assert_eq!(content(site.port), content(redis.port));
+}
+
+#[test]
+fn an_import_says_that_the_server_cannot_write() {
+    let (site, folder) = (Site::start("paris", ""), Folder::new());
+    let [file, output] = ["appendonly.aof", "output"].map(|name| folder.0.join(name));
+    fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
+    site.limit_files("0");
+    let mut import = Command::new(program());
+    import.arg("import").arg(&file).args(["--server", &format!("127.0.0.1:{}", site.port)]);
+    let mut import = import.stdout(Stdio::null()).stderr(File::create(&output).unwrap()).spawn().unwrap();
+    wait_for("the reason", || fs::read_to_string(&output).unwrap().contains("MISCONF the log").then_some(()));
+    site.limit_files("unlimited");
+    assert_eq!(import.wait().unwrap().code(), Some(0));
+    site.client().expect(&[("GET k", "\"v\"")]);
 }
 
 #[test]

@@ -4,10 +4,11 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
+use crate::client::Client;
 use crate::{Folder, Site, tool, wait_for};
 
 /// A running NATS server.
-struct Nats {
+pub(crate) struct Nats {
     program: PathBuf,
     child: Child,
     port: u16,
@@ -16,7 +17,7 @@ struct Nats {
 
 impl Nats {
     /// Starts a server, if the program is there.
-    fn start() -> Option<Self> {
+    pub(crate) fn start() -> Option<Self> {
         let program = tool("nats-server")?;
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let folder = Folder::new();
@@ -36,7 +37,7 @@ impl Nats {
         let _ = self.child.wait();
     }
 
-    fn option(&self) -> String {
+    pub(crate) fn option(&self) -> String {
         format!("--log nats://ann:s3cret@127.0.0.1:{}/shop", self.port)
     }
 }
@@ -49,6 +50,10 @@ impl Drop for Nats {
 
 fn launch(program: &PathBuf, port: u16, folder: &Folder) -> Child {
     let mut command = Command::new(program);
+    let settings = folder.0.join("conf");
+    if settings.exists() {
+        command.arg("--config").arg(settings);
+    }
     command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);
     command
         .arg(&folder.0)
@@ -87,6 +92,109 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
     paris.client().until("SET lock a NX", |reply| reply == "+OK");
     tokyo.client().until("SET lock b NX", |reply| reply == "$-1");
     assert_eq!(tokyo.client().call("WAIT 2 5000"), ":2");
+}
+
+#[test]
+fn a_killed_site_is_linked_again_at_once() {
+    let Some(nats) = Nats::start() else { return };
+    let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
+    for site in &sites {
+        site.client().until("INCR n", |reply| reply.starts_with(':'));
+        site.client().until("WAIT 1 1000", |reply| reply == ":1");
+    }
+    sites[1].kill();
+    sites[1].restart();
+    sites[1].client().until("WAIT 1 1000", |reply| reply == ":1");
+    assert!(!sites.iter().any(|site| site.log.lock().unwrap().contains("two sites")));
+}
+
+#[test]
+fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
+    let Some(nats) = Nats::start() else { return };
+    let paris = Site::start("paris", &nats.option());
+    paris.client().until("SET k v", |reply| reply == "+OK");
+    let mut reader = Site::start("reader", &format!("{} --read-only", nats.option()));
+    until_all(&[&reader], "GET k", "\"v\"");
+    let mut client = reader.client();
+    for write in ["SET k w", "BLPOP l 0", "FUNCTION FLUSH", "ACL SETUSER ann on"] {
+        assert_eq!(client.call(write), "-READONLY You can't write against a read only replica.", "{write}");
+    }
+    assert!(client.call("QUIPU.HOME").contains("paris"));
+    assert!(client.call("ROLE").contains("\"slave\" \"127.0.0.1\""));
+    assert!(client.call("INFO replication").contains("master_link_status:up"));
+    // Home and deadline are those of the others.
+    assert_eq!(paris.client().call("SET lock a NX PX 2000"), "+OK");
+    client.until("GET lock", |reply| reply == "\"a\"");
+    client.until("GET lock", |reply| reply == "$-1");
+    // Clients can wait for entries and messages.
+    client.send(b"XREAD BLOCK 0 STREAMS s 0\r\n");
+    assert!(paris.client().call("XADD s 1-1 f v").contains("1-1"));
+    assert!(client.reply().contains("1-1"));
+    assert!(client.call("SUBSCRIBE news").contains("subscribe"));
+    paris.client().call("PUBLISH news hello");
+    assert!(client.reply().contains("hello"));
+    // It needs no folder.
+    reader.kill();
+    std::fs::remove_dir_all(reader.folder.0.join("data")).unwrap();
+    assert_eq!(paris.client().call("INCR n"), ":1");
+    reader.restart();
+    until_all(&[&reader], "GET n", "\"1\"");
+    assert!(!paris.client().call("QUIPU.MEMBERS").contains("reader"));
+    assert!(!paris.client().call("INFO replication").contains("reader"));
+}
+
+#[test]
+fn a_server_that_only_reads_gets_a_value_that_only_one_site_has() {
+    let Some(mut nats) = Nats::start() else { return };
+    let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
+    let long = "x".repeat(2000);
+    sites[0].client().until(&format!("SET k {long}"), |reply| reply == "+OK");
+    until_all(&sites.each_ref(), "STRLEN k", ":2000");
+    nats.stop();
+    // Only the difference goes into the log, after a change that replaces the rest.
+    assert_eq!(sites[1].client().call("SET k tokyo"), "+OK");
+    assert_eq!(sites[0].client().call("APPEND k paris"), ":2005");
+    sites[0].kill();
+    nats.restart();
+    let reader = Site::start("reader", &format!("{} --read-only", nats.option()));
+    until_all(&[&reader], "GET k", "\"tokyo\"");
+    sites[1].stop();
+    sites[0].restart();
+    until_all(&[&reader], "STRLEN k", ":2005");
+}
+
+#[test]
+fn messages_that_nats_does_not_accept_are_named_at_once() {
+    let Some(mut nats) = Nats::start() else { return };
+    nats.stop();
+    std::fs::write(nats.folder.0.join("conf"), "max_payload: 65536").unwrap();
+    nats.restart();
+    let site = Site::start("paris", &nats.option());
+    site.until_reported("NATS accepts only messages of 65536 bytes");
+}
+
+#[test]
+fn a_site_that_stops_leaves_every_acknowledged_write_in_the_log() {
+    let Some(nats) = Nats::start() else { return };
+    let (mut paris, tokyo) = (Site::start("paris", &nats.option()), Site::start("tokyo", &nats.option()));
+    until_all(&[&paris, &tokyo], "EXISTS k", ":0");
+    let port = paris.port;
+    let writers: Vec<_> = (0..8)
+        .map(|writer| {
+            std::thread::spawn(move || {
+                let (mut client, mut count) = (Client::connect(port), 0);
+                while client.try_call(&format!("INCR n{writer}")).is_ok() {
+                    count += 1;
+                }
+                count
+            })
+        })
+        .collect();
+    tokyo.client().until("GET n7", |count| count.len() > 3);
+    assert_eq!(paris.stop(), Some(0));
+    for (writer, count) in writers.into_iter().map(|writer| writer.join().unwrap()).enumerate() {
+        until_all(&[&tokyo], &format!("GET n{writer}"), &format!("\"{count}\""));
+    }
 }
 
 #[test]
@@ -133,7 +241,7 @@ fn with_fsync_log_a_site_that_loses_its_folder_loses_no_acknowledged_write() {
     until_all(&[&site], "GET n", "\"100\"");
     // Without the log no write is durable, but the content can be read.
     nats.stop();
-    wait_for("the message", || site.log.lock().unwrap().contains("connection was lost").then_some(()));
+    site.until_reported("no connection to NATS");
     let mut client = site.client();
     client.until("INCR n", |reply| reply.starts_with("-MISCONF the log of the sites"));
     assert_eq!(client.call("GET k"), "\"v\"");
@@ -148,6 +256,8 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
     let Some(nats) = Nats::start() else { return };
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
+    // Each start takes another port, so tokyo cannot find a site that does not know it.
+    paris.client().until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
     let mut count = 0;
     let mut add = |site: &Site| {
         site.client().until("INCR n", |reply| reply.starts_with(':'));

@@ -36,13 +36,20 @@ pub(super) struct Messages {
     /// `None` writes only the messages.
     form: Option<Form>,
     file: Option<PathBuf>,
+    /// The beginning of each line, if several processes write them.
+    name: String,
 }
 
 impl Messages {
     /// Chooses the form. On a terminal, people read the messages as they appear, and need no times.
     pub(super) fn new(form: Option<Form>, file: Option<PathBuf>) -> Self {
         let is_read = file.is_none() && io::stderr().is_terminal();
-        Self { form: form.or((!is_read).then_some(Form::Text)), file }
+        Self { form: form.or((!is_read).then_some(Form::Text)), file, name: String::new() }
+    }
+
+    /// Sets the beginning of each line.
+    pub(super) fn name(&mut self, name: &str) {
+        name.clone_into(&mut self.name);
     }
 
     /// Checks that the file can be written.
@@ -52,8 +59,10 @@ impl Messages {
 
     /// Writes a message. Each of its lines is one entry.
     pub(super) fn write(&self, level: Level, message: &str) {
-        let entries: String =
-            message.lines().map(|line| entry(self.form, now(), level, line) + "\n").collect();
+        let entries: String = message
+            .lines()
+            .map(|line| entry(self.form, now(), level, &(self.name.clone() + line)) + "\n")
+            .collect();
         // There is no other place to report a full disk or a closed pipe.
         let _ = match &self.file {
             Some(path) => append(path, &entries),

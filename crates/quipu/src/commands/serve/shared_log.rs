@@ -7,6 +7,7 @@ use clap::Args;
 use quipu_server::SharedLog;
 
 use super::{Given, first, value};
+use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct LogFlags {
@@ -17,6 +18,32 @@ pub(super) struct LogFlags {
     /// File with the credentials for NATS
     #[arg(long, value_name = "FILE", env = "QUIPU_LOG_CREDENTIALS")]
     log_credentials: Option<Given<PathBuf>>,
+    /// Only read the --log, and serve reads: the server is no member, and any number can run
+    #[arg(
+        long,
+        value_name = "yes|no",
+        env = "QUIPU_READ_ONLY",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "yes"
+    )]
+    read_only: Option<Given<YesNo>>,
+}
+
+/// A setting that is on or off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct YesNo(bool);
+
+impl FromStr for YesNo {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "yes" => Ok(Self(true)),
+            "no" => Ok(Self(false)),
+            _ => Err("this is yes or no"),
+        }
+    }
 }
 
 /// The address of a log.
@@ -49,11 +76,54 @@ impl LogFlags {
         Self {
             log: first(self.log, other.log),
             log_credentials: first(self.log_credentials, other.log_credentials),
+            read_only: first(self.read_only, other.read_only),
         }
+    }
+
+    /// Refuses settings that have no effect without a log.
+    pub(super) fn check(&self) -> Result<(), Exit> {
+        let Self { log, log_credentials, read_only } = self.clone();
+        let only_reads = value(read_only) == Some(YesNo(true));
+        let flag = match (value(log), value(log_credentials)) {
+            (None, _) if only_reads => "--read-only",
+            (None, Some(_)) => "--log-credentials",
+            _ => return Ok(()),
+        };
+        Err(Exit::usage(format!(
+            "{flag} needs the address of a log that sites share: --log nats://HOST:PORT"
+        )))
     }
 
     pub(super) fn settings(self) -> Option<SharedLog> {
         let address = value(self.log)?.0;
-        Some(SharedLog { address, credentials: value(self.log_credentials) })
+        let only_reads = value(self.read_only) == Some(YesNo(true));
+        Some(SharedLog { address, credentials: value(self.log_credentials), only_reads })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        log: LogFlags,
+    }
+
+    #[test]
+    fn settings_without_effect_are_refused() {
+        for (flags, is_valid) in [
+            ("", true),
+            ("--log nats://h --log-credentials f --read-only", true),
+            ("--log-credentials f", false),
+            ("--read-only", false),
+            ("--read-only=no", true),
+        ] {
+            let parsed = Flags::parse_from(["quipu"].into_iter().chain(flags.split_whitespace()));
+            assert_eq!(parsed.log.check().is_ok(), is_valid, "{flags}");
+        }
     }
 }

@@ -1,0 +1,109 @@
+//! The servers that hold each range.
+
+use serde::{Deserialize, Serialize};
+
+/// A server with the ranges that it serves. Servers tell it each other in this form.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Holder {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    /// The port that accepts only TLS, if there is one beside the ordinary one.
+    #[serde(default)]
+    pub(crate) tls_port: Option<u16>,
+    pub(crate) ranges: Vec<u16>,
+    /// The same with ranges for which it sends clients to others, because it lacks changes or gives them up.
+    #[serde(default)]
+    pub(crate) held: Vec<u16>,
+    /// The number of ranges that the server knows.
+    #[serde(default)]
+    pub(crate) count: u16,
+}
+
+impl Holder {
+    /// Returns the address of the server, as `host:port`.
+    pub(crate) fn address(&self) -> String {
+        let Self { host, port, .. } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}
+
+/// All known servers. Of several ones with the same range, clients are sent to the first.
+#[derive(Debug, Default)]
+pub(crate) struct Map(Vec<Known>);
+
+#[derive(Debug)]
+struct Known {
+    holder: Holder,
+    /// True if it is on the same machine as this server.
+    is_near: bool,
+    /// The time of the latest sign of life. `None` if the server gives none.
+    heard: Option<u64>,
+}
+
+impl Map {
+    /// Notes what a server has said about itself.
+    pub(crate) fn hear(&mut self, holder: Holder, is_near: bool, heard: Option<u64>) {
+        let place = |known: &Known| (!known.is_near, known.holder.address());
+        self.0.retain(|known| known.holder.address() != holder.address());
+        self.0.push(Known { holder, is_near, heard });
+        // Those on other machines are in the same order everywhere.
+        self.0.sort_by_cached_key(place);
+    }
+
+    /// Forgets the servers that were silent since a time.
+    pub(crate) fn forget_silent(&mut self, since: u64) {
+        self.0.retain(|known| known.heard.is_none_or(|heard| heard >= since));
+    }
+
+    /// Takes all known servers for alive. While nothing can be heard, silence says nothing.
+    pub(crate) fn refresh(&mut self, now: u64) {
+        self.0.iter_mut().filter_map(|known| known.heard.as_mut()).for_each(|heard| *heard = now);
+    }
+
+    /// Returns all servers.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
+        self.0.iter().map(|known| &known.holder)
+    }
+
+    /// Returns the servers that hold a range.
+    pub(crate) fn holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
+        self.all().filter(move |holder| holder.ranges.contains(&range))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn holder(host: &str, ranges: &[u16]) -> Holder {
+        Holder {
+            host: host.to_owned(),
+            port: 7000,
+            tls_port: None,
+            ranges: ranges.to_vec(),
+            held: Vec::new(),
+            count: 3,
+        }
+    }
+
+    #[test]
+    fn a_near_server_comes_first_and_silent_ones_are_forgotten() {
+        let mut map = Map::default();
+        let hosts =
+            |map: &Map, range| map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ");
+        map.hear(holder("oslo", &[1]), false, Some(5));
+        map.hear(holder("paris", &[1, 2]), true, Some(1));
+        map.hear(holder("berlin", &[0, 1]), false, Some(9));
+        map.hear(holder("tokyo", &[0]), false, None);
+        assert_eq!(
+            (hosts(&map, 0), hosts(&map, 1)),
+            ("berlin tokyo".to_owned(), "paris berlin oslo".to_owned())
+        );
+        map.forget_silent(5);
+        assert_eq!(hosts(&map, 1), "berlin oslo");
+        map.refresh(20);
+        map.forget_silent(20);
+        map.hear(holder("oslo", &[]), false, Some(21));
+        assert_eq!((hosts(&map, 0), hosts(&map, 1)), ("berlin tokyo".to_owned(), "berlin".to_owned()));
+    }
+}

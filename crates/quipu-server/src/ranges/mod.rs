@@ -1,0 +1,163 @@
+//! Keys spread over servers, as in Redis Cluster.
+//!
+//! The name of a key decides its slot, and the slots are divided into ranges. Each range is a keyspace of its own, with its own sites, homes
+//! and log. A server holds some ranges, each as a [shard](crate::shard), and sends clients with other keys to a server that holds theirs.
+//!
+//! - `slots.rs`: the slot of a key. `map.rs`: the servers that hold each range. `relay.rs`: published messages for clients at other servers.
+//! - `route.rs`: the shard of a command. `everywhere.rs`: commands that concern all shards. `moves.rs`: taking ranges, and giving them up.
+
+mod everywhere;
+mod map;
+mod moves;
+mod relay;
+mod route;
+mod slots;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio::task::JoinHandle;
+
+use crate::clock::steady;
+use crate::config::Config;
+use map::{Holder, Map};
+pub(crate) use moves::follow_wishes;
+use relay::Relay;
+pub(crate) use relay::relay_all;
+pub(crate) use route::{CROSS_SLOT, IN_SCRIPT, Node, Touched};
+pub(crate) use slots::SLOTS;
+pub use slots::{Range, numbers, slot};
+
+/// Time after which a silent server counts as gone, in milliseconds.
+const SILENCE: u64 = 3000;
+
+/// The ranges that a server holds.
+#[derive(Clone, Debug)]
+pub struct Holding {
+    /// The number of ranges in the cluster.
+    pub count: u16,
+    /// The ranges of each process on this machine. Their ports follow each other.
+    pub processes: Vec<Vec<u16>>,
+    /// The place of this process among them.
+    pub place: usize,
+}
+
+impl Holding {
+    /// Returns the ranges of this process.
+    pub fn own(&self) -> &[u16] {
+        self.processes.get(self.place).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// The servers over which the keys are spread.
+pub(crate) struct Ranges {
+    pub(crate) count: u16,
+    /// This server, as it describes itself to the others.
+    me: Holder,
+    map: Map,
+    /// The ranges that this server should hold.
+    pub(crate) wanted: BTreeSet<u16>,
+    /// The ranges that it gives up.
+    leaving: BTreeSet<u16>,
+    /// The tasks of each shard.
+    pub(crate) tasks: BTreeMap<u16, JoinHandle<()>>,
+    relay: Relay,
+}
+
+impl Ranges {
+    /// Begins with what the settings say about this machine.
+    pub(crate) fn new(holding: &Holding, config: &Config, port: u16) -> Self {
+        let address = config.address(port);
+        let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
+        let me = Holder {
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port: port.parse().unwrap_or_default(),
+            tls_port: config.tls.port.filter(|_| !config.has_only_tls()),
+            ranges: holding.own().to_vec(),
+            held: holding.own().to_vec(),
+            count: holding.count,
+        };
+        let mut map = Map::default();
+        let beside = |port: u16, place: usize| {
+            let port = usize::from(port) + place;
+            u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
+        };
+        for (place, ranges) in holding.processes.iter().enumerate() {
+            let tls_port = me.tls_port.map(|port| beside(port, place));
+            let neighbour =
+                Holder { port: beside(me.port, place), tls_port, ranges: ranges.clone(), ..me.clone() };
+            let is_silent = config.log.is_none() || place == holding.place;
+            map.hear(neighbour, true, (!is_silent).then(steady));
+        }
+        let (wanted, leaving) = (holding.own().iter().copied().collect(), BTreeSet::new());
+        let (tasks, relay) = (BTreeMap::new(), Relay::default());
+        Self { count: holding.count, me, map, wanted, leaving, tasks, relay }
+    }
+
+    /// Returns a range by its number.
+    pub(crate) const fn range(&self, number: u16) -> Range {
+        Range { number, count: self.count }
+    }
+
+    /// Takes all known servers for alive, after a time in which none could be heard.
+    pub(crate) fn refresh(&mut self) {
+        self.map.refresh(steady());
+    }
+
+    /// Notes the ranges whose content this server has, and returns what it says about itself. Forgets the silent servers.
+    pub(crate) fn notice(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
+        ranges.retain(|range| !self.leaving.contains(range));
+        (self.me.ranges, self.me.held) = (ranges, held);
+        self.map.hear(self.me.clone(), true, None);
+        self.map.forget_silent(steady().saturating_sub(SILENCE));
+        // Texts and numbers can always be written.
+        serde_json::to_vec(&self.me).unwrap_or_default()
+    }
+
+    /// Notes what another server says about itself. Returns the number of ranges that it knows, if that is another one.
+    pub(crate) fn hear(&mut self, notice: &[u8]) -> Option<u16> {
+        // A later release may say something else.
+        let holder = serde_json::from_slice::<Holder>(notice).ok()?;
+        if holder.count != self.count {
+            return Some(holder.count);
+        }
+        if holder.address() != self.me.address() {
+            let is_near = holder.host == self.me.host;
+            self.map.hear(holder, is_near, Some(steady()));
+        }
+        None
+    }
+
+    /// Returns true if the server at an address lives and does not have a range any more.
+    fn has_left(&self, address: &str, range: u16) -> bool {
+        self.map.all().any(|holder| holder.address() == address && !holder.held.contains(&range))
+    }
+
+    /// Sends clients with keys of a range to another server.
+    fn give_up(&mut self, range: u16) {
+        self.leaving.insert(range);
+        self.me.ranges.retain(|held| *held != range);
+    }
+
+    /// Ends that. If this server still has the range, the next notice says so.
+    fn end_move(&mut self, range: u16) {
+        self.leaving.remove(&range);
+    }
+
+    /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
+    pub(crate) fn leave(&mut self) -> bool {
+        self.leaving = self.me.ranges.iter().copied().collect();
+        self.leaving.iter().all(|range| self.other_holder(*range).is_some())
+    }
+
+    /// Returns another server that holds a range.
+    pub(crate) fn other_holder(&self, range: u16) -> Option<&Holder> {
+        self.map.holders(range).find(|holder| holder.address() != self.me.address())
+    }
+
+    /// Sends a published message to all other servers.
+    pub(crate) fn relay(&self, channel: &[u8], payload: &[u8]) {
+        let me = self.me.address();
+        let others = self.map.all().map(Holder::address).filter(|address| *address != me);
+        self.relay.pass_on(others, channel, payload);
+    }
+}

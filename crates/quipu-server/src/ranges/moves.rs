@@ -1,0 +1,184 @@
+//! Taking ranges of keys, and giving them up, while the server runs.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::clock::instant;
+use crate::journal::SharedLog;
+use crate::link::wait_for_script;
+use crate::reports::Level;
+use crate::server::{Block, Server};
+use crate::shard::Handle;
+use crate::{StartError, journal, start, stop};
+
+/// Interval at which the server looks for work, and whether something has ended.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Longest time for clients that wait in a shard which ends.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The next change of the held ranges.
+enum Step {
+    Take(u16),
+    Give(u16),
+}
+
+impl Server {
+    /// Sets the ranges that this server should hold. Fails if one that it holds would be without a server.
+    pub(crate) fn wish_to_hold(&mut self, wanted: Vec<u16>) -> Result<(), &'static str> {
+        let held = self.held();
+        let Some(ranges) = &mut self.ranges else { return Err("the server was started without --ranges") };
+        let lost = |range: &u16| !wanted.contains(range) && ranges.other_holder(*range).is_none();
+        if wanted.iter().any(|range| *range >= ranges.count) {
+            return Err("there is no such range");
+        }
+        if self.config.log.is_none() && wanted != held {
+            return Err("the ranges can only move between servers with --log");
+        }
+        if held.iter().any(lost) {
+            return Err("no other server holds one of these ranges: let another one take it first");
+        }
+        ranges.wanted = wanted.into_iter().collect();
+        Ok(())
+    }
+
+    /// Removes sites from the members of a range that have given it up, so that nothing is kept for them.
+    fn forget_gone(&mut self) {
+        for range in self.held() {
+            self.enter(range);
+            if !self.is_current {
+                continue;
+            }
+            let me = self.site.name();
+            let members = self.site.members().into_iter().filter(|(name, _)| name != me.as_str());
+            let gone = |address: &str| {
+                self.ranges.as_ref().is_some_and(|ranges| ranges.has_left(SharedLog::direct(address), range))
+            };
+            let gone: Vec<String> =
+                members.filter(|(_, address)| gone(address)).map(|(name, _)| name).collect();
+            for name in gone {
+                // It fails while the site is still linked, and is tried again.
+                if self.site.forget(&name) == Ok(true) {
+                    self.changed.notify_one();
+                }
+            }
+        }
+    }
+
+    fn wants(&self, range: u16) -> bool {
+        self.ranges.as_ref().is_some_and(|ranges| ranges.wanted.contains(&range))
+    }
+
+    /// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
+    fn next_step(&self) -> Option<Step> {
+        let ranges = self.ranges.as_ref()?;
+        let take = ranges.wanted.iter().copied().find(|range| !self.holds(*range)).map(Step::Take);
+        let is_over = |range: &u16| !ranges.wanted.contains(range) && ranges.other_holder(*range).is_some();
+        take.or_else(|| self.held().into_iter().find(is_over).filter(|_| self.is_divided()).map(Step::Give))
+    }
+}
+
+/// Takes and gives up ranges as the operator wishes.
+pub(crate) async fn follow_wishes(server: Rc<Handle>) {
+    if server.borrow().ranges.is_none() {
+        return;
+    }
+    loop {
+        sleep(LOOK).await;
+        server.borrow_mut().forget_gone();
+        let step = server.borrow().next_step();
+        match step {
+            Some(Step::Take(range)) => {
+                if let Err(error) = take(&server, range).await {
+                    let mut server = server.borrow_mut();
+                    server.reports.tell(Level::Warning, format!("cannot take range {range}: {error}"));
+                    if let Some(ranges) = &mut server.ranges {
+                        ranges.wanted.remove(&range);
+                    }
+                }
+            }
+            Some(Step::Give(range)) => give(&server, range).await,
+            None => {}
+        }
+    }
+}
+
+/// Begins to hold a range. Clients come once its content is there.
+async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
+    let opened = {
+        let mut server = server.borrow_mut();
+        let mut opened = start::open(&server.config, server.port, range, server.reports.of_range(range))?;
+        let (policy, samples) = server.site.store.policy();
+        opened.shard.site.store.set_policy(policy, samples);
+        server.add(opened.shard);
+        opened.addresses
+    };
+    start::begin(server, range, opened);
+    let shard = server.of(range);
+    while !shard.borrow().is_current {
+        if !server.borrow().wants(range) {
+            return Ok(());
+        }
+        sleep(LOOK).await;
+    }
+    // The users of all ranges are the same.
+    server.borrow_mut().copy_users(range);
+    shard.borrow().reports.tell(Level::Notice, "this server has it now");
+    Ok(())
+}
+
+/// Gives up a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
+async fn give(server: &Rc<Handle>, range: u16) {
+    let shard = server.of(range);
+    if let Some(ranges) = &mut server.borrow_mut().ranges {
+        ranges.give_up(range);
+    }
+    journal::tell_holders(server).await;
+    let begin = instant();
+    while begin.elapsed() < PATIENCE && shard.borrow().send_waiting_away() {
+        sleep(LOOK).await;
+    }
+    wait_for_script(&shard).await;
+    let is_handed_in = stop::give_stocks_away(&shard).await && stop::hand_on(&shard).await;
+    if is_handed_in {
+        close(server, &shard, range).await;
+    }
+    if let Some(ranges) = &mut server.borrow_mut().ranges {
+        ranges.end_move(range);
+    }
+}
+
+/// Ends a shard whose changes all are in the log that the sites share.
+async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
+    journal::leave(shard).await;
+    let (disk, folder) = {
+        let shard = shard.borrow();
+        shard.reports.tell(Level::Notice, "this server has given it up");
+        (shard.log.disk().clone(), shard.folder.clone())
+    };
+    disk.finish().await;
+    let tasks = server.borrow_mut().ranges.as_mut().and_then(|ranges| ranges.tasks.remove(&range));
+    if let Some(tasks) = tasks {
+        // After that, nothing uses the shard.
+        tasks.abort();
+        let _ = tasks.await;
+    }
+    let mut server = server.borrow_mut();
+    server.remove(range);
+    server.tell_all_stale();
+    // If the range returns, it comes from the others. A folder that is left over only takes space.
+    let _ = std::fs::remove_dir_all(folder);
+}
+
+impl Server {
+    /// Ends the waits of clients in the entered shard. Returns true while there are some.
+    fn send_waiting_away(&self) -> bool {
+        for (client, _) in self.blocked.values() {
+            client.block.set(Block::Failed);
+            client.unblocked.notify_one();
+        }
+        !self.blocked.is_empty() || !self.held.is_empty()
+    }
+}

@@ -1,0 +1,249 @@
+//! Everything that belongs to one range of keys: its content and log, its links to other sites, and the clients that wait for either.
+//!
+//! Most servers have one shard with all keys. All commands use the shard that the server has entered.
+
+use std::cell::{Ref, RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+
+use quipu_crdt::NodeName;
+use quipu_site::{Ask, Effect, Outcome, Site, Task};
+use quipu_store::Lookups;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{Notify, watch};
+
+use crate::eviction::Eviction;
+use crate::journal::Session;
+use crate::log::FileLog;
+use crate::moving::Saves;
+use crate::outgoing::Held;
+use crate::reports::Reports;
+use crate::server::{Client, Link, Server};
+
+pub(crate) struct Shard {
+    /// The number of the range, or 0 for all keys.
+    pub(crate) range: u16,
+    /// The data folder.
+    pub(crate) folder: PathBuf,
+    /// The lock that keeps other servers out of the folder.
+    _lock: File,
+    /// The keyspace and its replication.
+    pub(crate) site: Site,
+    pub(crate) log: FileLog,
+    /// The connections to other sites.
+    pub(crate) links: BTreeMap<NodeName, Link>,
+    /// The addresses of sites to connect to.
+    pub(crate) dials: UnboundedSender<String>,
+    /// Requests to the engine of the journal, and the other end for the task that carries them out.
+    pub(crate) asks: UnboundedSender<Ask>,
+    pub(crate) asked: Option<UnboundedReceiver<Ask>>,
+    pub(crate) session: Weak<Session>,
+    /// The buffer for effects of the site's machine.
+    pub(crate) effects: Vec<Effect>,
+    /// Problems of links, for the operator.
+    pub(crate) reports: Reports,
+    pub(crate) eviction: Eviction,
+    /// All keys that expired up to this time were reported.
+    pub(crate) expired: u64,
+    /// True once the site had everything in the log that all sites share. Before that, clients could find an older state.
+    pub(crate) is_current: bool,
+    /// The latest copy whose end the site's machine knows.
+    pub(crate) copied: Option<u64>,
+    /// Wakes the task that commits changes.
+    pub(crate) changed: Rc<Notify>,
+    /// Wakes links when there are frames to send or to confirm.
+    pub(crate) news: watch::Sender<u64>,
+    /// Wakes clients that wait for other sites.
+    pub(crate) confirmed: watch::Sender<u64>,
+    /// Replies that wait for the log.
+    pub(crate) held: Vec<Held>,
+    /// The ends of requests for which clients wait.
+    pub(crate) answers: BTreeMap<u64, Outcome>,
+    pub(crate) saves: Saves,
+    /// The clients that wait for elements, and what they have called, by request.
+    pub(crate) blocked: BTreeMap<u64, (Rc<Client>, Task)>,
+}
+
+impl Shard {
+    pub(crate) fn new(
+        range: u16,
+        folder: PathBuf,
+        lock: File,
+        site: Site,
+        log: FileLog,
+        reports: Reports,
+        dials: UnboundedSender<String>,
+    ) -> Self {
+        let ((news, _), (confirmed, _)) = (watch::channel(0), watch::channel(0));
+        let (asks, asked) = unbounded_channel();
+        Self {
+            range,
+            folder,
+            _lock: lock,
+            site,
+            log,
+            links: BTreeMap::new(),
+            dials,
+            asks,
+            asked: Some(asked),
+            session: Weak::new(),
+            effects: Vec::new(),
+            reports,
+            eviction: Eviction::default(),
+            expired: 0,
+            is_current: false,
+            copied: None,
+            changed: Rc::new(Notify::new()),
+            news,
+            confirmed,
+            held: Vec::new(),
+            answers: BTreeMap::new(),
+            saves: Saves::default(),
+            blocked: BTreeMap::new(),
+        }
+    }
+}
+
+impl Shard {
+    /// Returns true if commands that the home of all keys runs can run here.
+    pub(crate) fn decides_about_all(&self) -> bool {
+        !self.site.is_guest() || self.site.is_here(&self.site.place_of(b"", true, true))
+    }
+}
+
+impl Deref for Server {
+    type Target = Shard;
+
+    #[inline]
+    fn deref(&self) -> &Shard {
+        &self.shard
+    }
+}
+
+impl DerefMut for Server {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Shard {
+        &mut self.shard
+    }
+}
+
+impl Server {
+    /// Returns true if this server has several shards.
+    #[inline]
+    pub(crate) const fn is_divided(&self) -> bool {
+        !self.others.is_empty()
+    }
+
+    /// Enters a shard. Returns false if this server does not have it.
+    #[inline]
+    pub(crate) fn enter(&mut self, range: u16) -> bool {
+        self.shard.range == range || self.exchange(range)
+    }
+
+    #[cold]
+    fn exchange(&mut self, range: u16) -> bool {
+        let Some(other) = self.others.iter_mut().find(|other| other.range == range) else { return false };
+        std::mem::swap(&mut self.shard, other);
+        true
+    }
+
+    /// Returns all shards. The entered one is the first.
+    pub(crate) fn shards(&self) -> impl Iterator<Item = &Shard> {
+        std::iter::once(&self.shard).chain(&self.others).map(|shard| &**shard)
+    }
+
+    /// Does the same for changes.
+    pub(crate) fn shards_mut(&mut self) -> impl Iterator<Item = &mut Shard> {
+        std::iter::once(&mut self.shard).chain(&mut self.others).map(|shard| &mut **shard)
+    }
+
+    /// Returns the sum of a number over all shards.
+    pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
+        self.shards().map(number).sum()
+    }
+
+    /// Returns the lookups in all shards.
+    pub(crate) fn lookups(&self) -> Lookups {
+        let all = self.shards().map(|shard| shard.site.store.lookups());
+        all.fold(Lookups::default(), |sum, more| Lookups {
+            found: sum.found + more.found,
+            missed: sum.missed + more.missed,
+            expired: sum.expired + more.expired,
+            evicted: sum.evicted + more.evicted,
+        })
+    }
+
+    /// Returns the ranges of all shards, ascending.
+    pub(crate) fn held(&self) -> Vec<u16> {
+        let mut held: Vec<u16> = self.shards().map(|shard| shard.range).collect();
+        held.sort_unstable();
+        held
+    }
+
+    pub(crate) fn holds(&self, range: u16) -> bool {
+        self.shards().any(|shard| shard.range == range)
+    }
+
+    /// Returns the shard that runs commands without keys: the one that this server has had for the longest time.
+    pub(crate) fn first(&self) -> u16 {
+        self.order.first().copied().unwrap_or(self.shard.range)
+    }
+
+    /// Returns true if the entered shard is that one. It also does the periodic work of the whole server.
+    pub(crate) fn is_first(&self) -> bool {
+        self.shard.range == self.first()
+    }
+
+    pub(crate) fn add(&mut self, shard: Shard) {
+        self.order.push(shard.range);
+        self.others.push(Box::new(shard));
+    }
+
+    /// Removes a shard that no task uses any more, unless it is the only one.
+    pub(crate) fn remove(&mut self, range: u16) {
+        self.order.retain(|held| *held != range);
+        self.enter(self.first());
+        self.others.retain(|other| other.range != range);
+    }
+}
+
+/// The server, as the tasks of one shard use it.
+pub(crate) struct Handle {
+    server: Rc<RefCell<Server>>,
+    range: u16,
+}
+
+impl Handle {
+    pub(crate) fn new(server: Server) -> Rc<Self> {
+        let range = server.first();
+        Rc::new(Self { server: Rc::new(RefCell::new(server)), range })
+    }
+
+    /// Returns the server for the tasks of another shard.
+    #[inline]
+    pub(crate) fn of(self: &Rc<Self>, range: u16) -> Rc<Self> {
+        if range == self.range {
+            Rc::clone(self)
+        } else {
+            Rc::new(Self { server: Rc::clone(&self.server), range })
+        }
+    }
+
+    #[inline]
+    pub(crate) fn borrow(&self) -> Ref<'_, Server> {
+        if self.server.borrow().shard.range != self.range {
+            self.server.borrow_mut().enter(self.range);
+        }
+        self.server.borrow()
+    }
+
+    #[inline]
+    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Server> {
+        let mut server = self.server.borrow_mut();
+        server.enter(self.range);
+        server
+    }
+}

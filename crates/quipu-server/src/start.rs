@@ -1,0 +1,113 @@
+//! The start of a shard: its content is read from the data folder, and its tasks begin.
+
+use std::num::NonZeroU64;
+use std::rc::Rc;
+
+use quipu_crdt::NodeName;
+use quipu_site::{Settings, Site};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::task::{LocalSet, spawn_local};
+
+use crate::commands::set_all;
+use crate::config::{Config, Former};
+use crate::recovery::{Recovered, recover, save_name};
+use crate::reports::Reports;
+use crate::server::Server;
+use crate::shard::{Handle, Shard};
+use crate::{COPY_AFTER, COPY_EVERY, PIECE, StartError, clock, spawn_duties};
+
+/// A shard that was read from its folder.
+pub(crate) struct Opened {
+    pub(crate) shard: Shard,
+    /// The addresses of sites to connect to.
+    pub(crate) addresses: UnboundedReceiver<String>,
+    /// True if the folder was that of a site which has left the cluster for this one.
+    pub(crate) is_renamed: bool,
+    pub(crate) has_open_metrics: bool,
+    /// Messages for the operator.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Reads a range, or all keys, from its folder.
+pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> Result<Opened, StartError> {
+    let folder = config.folder(range);
+    let Recovered { folder: mut content, log, site, former, lock, has_open_metrics, mut notes } =
+        recover(config, &folder, fastrand::u64(..))?;
+    content.store.set_time(clock::wall());
+    content.store.set_policy(config.policy, config.samples);
+    content.store.remember_ids(1000 * config.remember_ids);
+    let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
+    if config.alone && machine.members().len() > 1 {
+        machine.leave(fastrand::u64(1..));
+    }
+    let renamed = former.filter(|former| {
+        let was_member = machine.members().contains_key(NodeName::new(former).as_str());
+        if was_member && config.former == Former::StaysWithWarning {
+            notes.push(format!(
+                "the folder is that of {former}, which stays a member: --rename replaces it by {site}, --beside keeps both"
+            ));
+        }
+        config.former == Former::Leaves
+    });
+    if let Some(former) = &renamed {
+        // It is not linked yet.
+        let _ = machine.forget(former);
+    }
+    let (dials, addresses) = unbounded_channel();
+    let shard = Shard::new(range, folder, lock, machine, log, reports, dials);
+    Ok(Opened { shard, addresses, is_renamed: renamed.is_some(), has_open_metrics, notes })
+}
+
+/// Completes the entered shard before the first client comes.
+pub(crate) async fn prepare(
+    server: &mut Server,
+    settings: &[(String, String)],
+    is_renamed: bool,
+) -> Result<(), StartError> {
+    set_all(server, settings)?;
+    if is_renamed {
+        server.commit();
+        if !server.log.disk().finish().await {
+            return Err(server.unsaved());
+        }
+        save_name(&server.folder, server.site.name().as_str())?;
+    }
+    // Some changes of the log are only applied now. Clients must find them.
+    server.tick();
+    server.load_new_users().map_err(StartError::Users)
+}
+
+/// Returns the settings of the site's machine.
+fn settings(config: &Config, port: u16, site: &str) -> Settings {
+    let direct = config.address(port);
+    Settings {
+        address: match &config.log {
+            Some(log) => log.address_of(site, &direct),
+            None => direct,
+        },
+        peers: config.peers.clone(),
+        cluster: NonZeroU64::new(fastrand::u64(1..))
+            .filter(|_| config.peers.is_empty() && config.log.is_none()),
+        copy_after: COPY_AFTER,
+        copy_every: COPY_EVERY,
+        piece: PIECE,
+        format: quipu_store::FORMAT,
+    }
+}
+
+/// Begins the tasks of a shard. Those of a range can end before the server.
+pub(crate) fn begin(server: &Rc<Handle>, range: u16, addresses: UnboundedReceiver<String>) {
+    let shard = server.of(range);
+    if server.borrow().ranges.is_none() {
+        return spawn_duties(&shard, addresses);
+    }
+    let tasks = LocalSet::new();
+    {
+        let _tasks = tasks.enter();
+        spawn_duties(&shard, addresses);
+    }
+    let tasks = spawn_local(tasks);
+    if let Some(ranges) = &mut server.borrow_mut().ranges {
+        ranges.tasks.insert(range, tasks);
+    }
+}

@@ -1,0 +1,113 @@
+//! The cluster to which a journal belongs: the one that the first message names. Two sites can begin at the same time, and only
+//! the order of their messages decides.
+
+use quipu_crdt::NodeName;
+
+use super::Stage;
+use crate::Site;
+use crate::site::{Effect, Now, Reason};
+
+impl Site {
+    /// Learns to which cluster the journal belongs. Fails if this site belongs to another one.
+    pub(super) fn check_cluster(&mut self, number: u64) -> Result<(), Reason> {
+        let ours = self.cluster();
+        let Some(journal) = &mut self.journal else { return Ok(()) };
+        if journal.owner == 0 {
+            journal.owner = number;
+        }
+        if [0, journal.owner].contains(&ours) || journal.owner == 0 {
+            return Ok(());
+        }
+        let text = "the log belongs to another cluster: start with an empty data folder to join that, or give the log \
+                    another name"
+            .to_owned();
+        Err(Reason { text, is_for_both: false })
+    }
+
+    /// Opens the journal once the site has read up to the beginning of the session, and the site once it has the content.
+    pub(super) fn arrive(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let me = self.name();
+        let Some(journal) = &mut self.journal else { return };
+        // A site that only reads has no message of its own to wait for.
+        let is_behind = journal.read.0 + u64::from(journal.only_reads) < journal.fence;
+        if journal.stage < Stage::Reading || is_behind {
+            return;
+        }
+        if journal.stage == Stage::Reading {
+            journal.stage = Stage::Open;
+            let lacks = journal.copied.as_ref().is_some_and(|copied| !self.store.knows(&copied.version));
+            if lacks {
+                journal.must_load = true;
+                return journal.end_session(now.steady);
+            }
+            out.push(Effect::Tell(NodeName::new("log"), crate::IN_SYNC.into()));
+        }
+        let is_founder = journal.founder == Some(me) && journal.copied.is_none() && !journal.only_reads;
+        // A site that has all content writes a copy if the engine has lost it.
+        let (is_whole, founded) = (journal.is_whole() && self.waiting.stuck().is_none(), journal.owner);
+        if !self.is_loading() || self.target.is_some() || !is_whole {
+            return;
+        }
+        if self.cluster() == 0 && is_founder {
+            self.found(founded);
+            self.settle();
+        }
+        if self.cluster() != 0 {
+            self.open_to_clients();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU64;
+
+    use quipu_crdt::ReplicaId;
+    use quipu_store::{FORMAT, Store};
+
+    use super::*;
+    use crate::{Ask, Input, MemoryLog, ON_JOURNAL, Opened, Posted, Settings, Told, Waiting};
+
+    /// Creates a site of a cluster, or a new one.
+    fn site(name: &str, cluster: u64) -> Site {
+        let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        let settings = Settings {
+            address: format!("{ON_JOURNAL}{name}"),
+            peers: Vec::new(),
+            cluster: NonZeroU64::new(cluster),
+            copy_after: u64::MAX,
+            copy_every: 0,
+            piece: 100,
+            format: FORMAT,
+        };
+        Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, cluster)
+    }
+
+    #[test]
+    fn a_journal_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster() {
+        let mut sites = [site("paris", 0), site("stray", 5)];
+        let mut tell = |at: usize, told| {
+            let mut out = Vec::new();
+            sites[at].step(Input::Journal(told), &mut MemoryLog::default(), Now::default(), &mut out);
+            out
+        };
+        // Both find an empty journal.
+        let mut posted = Vec::new();
+        for (at, position) in [(0, 1), (1, 2)] {
+            let asked = tell(at, Told::Began { first: 1, last: 0, own: 0 });
+            let [Effect::Journal(Ask::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
+            let site = NodeName::new(["paris", "stray"][at]);
+            posted.push(Posted { position, site, message: message.clone() });
+        }
+        let mut complaints = |at, position| {
+            tell(at, Told::Appended(position));
+            tell(at, Told::Part(None));
+            let out = tell(at, Told::Read(&posted));
+            out.iter()
+                .filter(|effect| matches!(effect, Effect::Tell(_, text) if text.contains("another cluster")))
+                .count()
+        };
+        assert_eq!([complaints(0, 1), complaints(1, 2)], [0, 1]);
+        assert!(!sites[0].is_loading());
+    }
+}

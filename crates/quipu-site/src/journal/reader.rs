@@ -1,0 +1,43 @@
+//! Sites that only read the journal. They append nothing, are no members and have no links, so others do not know them, and there
+//! can be any number.
+
+use quipu_crdt::{NodeName, VersionVector};
+
+use crate::Site;
+use crate::log::Log;
+use crate::site::{Effect, Now};
+
+impl Site {
+    /// Returns true if the site only reads the journal. Its world must refuse all writes of clients.
+    pub const fn only_reads(&self) -> bool {
+        matches!(&self.journal, Some(journal) if journal.only_reads)
+    }
+
+    /// Does the periodic work of a site that only reads. Expired keys are hidden, and disappear when a member removes them.
+    pub(crate) fn tend_reader(
+        &mut self,
+        members: &[NodeName],
+        log: &mut impl Log,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        // It decides only for clients that wait for something to read.
+        (self.readiness.is_ready, self.readiness.follows) = (true, false);
+        drop((self.store.take_read(), self.store.take_remains()));
+        self.store.settle(members);
+        if self.store.has_ids() {
+            self.store.forget_ids(members, &VersionVector::default());
+        }
+        if let Some(journal) = &mut self.journal {
+            // The folder can be that of a member which will write again, and whose last frames the journal lacks.
+            let _ = journal.progress.pass_known(log);
+            let needed = journal.needed(now.steady).min(self.copies.newest());
+            out.push(Effect::DropLogBefore(needed));
+        }
+        if !self.is_loading() {
+            self.ask_for_values(now, out);
+        }
+        // There may be no message to wait for.
+        self.arrive(now, out);
+    }
+}

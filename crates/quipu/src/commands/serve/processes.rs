@@ -1,0 +1,139 @@
+//! The processes over which the keys are spread: this program starts and watches them.
+
+use std::io::{self, BufRead, BufReader};
+use std::process::{Child, ChildStdout, Command, ExitCode, ExitStatus, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
+
+use quipu_server::{Config, Level};
+use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use signal_hook::consts::{SIGCHLD, SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+
+use super::STOPPED;
+use super::messages::Messages;
+use super::ranges::{OWN, Plan};
+use crate::exit::Exit;
+
+/// Time before a process that has ended is started again.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The word that a process writes when it serves.
+pub(super) const READY: &str = "ready";
+
+/// One of the processes.
+struct Process {
+    place: usize,
+    child: Child,
+    /// Kept open, because the process writes to it.
+    output: Option<BufReader<ChildStdout>>,
+}
+
+impl Process {
+    fn start(place: usize) -> io::Result<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(std::env::args_os().skip(1)).env(OWN, place.to_string());
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        let output = child.stdout.take().map(BufReader::new);
+        Ok(Self { place, child, output })
+    }
+
+    /// Waits until the process serves. Returns false if it has ended instead.
+    fn is_ready(&mut self) -> bool {
+        let mut line = String::new();
+        self.output.as_mut().is_some_and(|output| output.read_line(&mut line).is_ok()) && line.trim() == READY
+    }
+
+    /// Asks the process to end.
+    fn stop(&self) {
+        // It may have ended by itself.
+        let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+    }
+}
+
+/// Ends this process with the one that has started it.
+pub(super) fn end_with_parent() {
+    // Without it, the process only goes on after its parent was killed.
+    let _ = set_parent_process_death_signal(Some(Signal::TERM));
+}
+
+/// Starts the processes, and watches them until all have ended.
+#[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
+pub(super) fn run(config: &Config, plan: &Plan, messages: &Messages) -> Result<ExitCode, Exit> {
+    let mut signals = Signals::new([SIGCHLD, SIGINT, SIGTERM]).map_err(Exit::crash)?;
+    let mut processes = Vec::new();
+    for place in 0..plan.processes.len() {
+        match Process::start(place) {
+            Ok(process) => processes.push(process),
+            Err(error) => {
+                end_all(processes);
+                return Err(Exit::crash(format!("cannot start a process: {error}")));
+            }
+        }
+    }
+    if !processes.iter_mut().all(Process::is_ready) {
+        // The process has told its reason.
+        return Ok(end_all(processes));
+    }
+    if config.level <= Level::Notice {
+        messages.write(Level::Notice, &introduction(config, plan));
+    }
+    let (mut is_ending, mut code) = (false, ExitCode::SUCCESS);
+    for signal in signals.forever() {
+        if signal != SIGCHLD {
+            is_ending = true;
+            processes.iter().for_each(Process::stop);
+        }
+        for mut process in std::mem::take(&mut processes) {
+            match process.child.try_wait() {
+                Ok(Some(status)) if is_ending => {
+                    if !status.success() {
+                        code = code_of(status);
+                    }
+                }
+                Ok(Some(status)) => {
+                    let place = process.place;
+                    let news = format!("process {place} has ended ({status}), and starts again");
+                    messages.write(Level::Warning, &news);
+                    sleep(PAUSE);
+                    processes.push(Process::start(place).map_err(Exit::crash)?);
+                }
+                _ => processes.push(process),
+            }
+        }
+        if processes.is_empty() {
+            break;
+        }
+    }
+    if code == ExitCode::SUCCESS && config.level <= Level::Notice {
+        messages.write(Level::Notice, STOPPED);
+    }
+    Ok(code)
+}
+
+/// Ends processes, and returns the exit code of the first that had a problem.
+fn end_all(processes: Vec<Process>) -> ExitCode {
+    processes.iter().for_each(Process::stop);
+    let ended = processes.into_iter().filter_map(|mut process| process.child.wait().ok());
+    ended.collect::<Vec<_>>().into_iter().find(|status| !status.success()).map_or(ExitCode::SUCCESS, code_of)
+}
+
+fn code_of(status: ExitStatus) -> ExitCode {
+    ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
+}
+
+fn introduction(config: &Config, plan: &Plan) -> String {
+    let host = config.bind.first().map_or_else(String::new, ToString::to_string);
+    let port = if config.has_only_tls() { config.tls.port.unwrap_or(0) } else { config.port };
+    let places = 0..u16::try_from(plan.processes.len()).unwrap_or(u16::MAX);
+    let ports: Vec<String> = places.map(|place| port.saturating_add(place).to_string()).collect();
+    let login = if config.password.is_some() { " -a PASSWORD" } else { "" };
+    format!(
+        "{} processes listen on {host}, ports {}\ndata   {} (fsync {})\ntry    redis-cli -c -p {}{login} INCR likes:42",
+        ports.len(),
+        ports.join(" "),
+        config.data.display(),
+        config.fsync,
+        ports[0],
+    )
+}

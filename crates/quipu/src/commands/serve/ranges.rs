@@ -1,0 +1,159 @@
+//! Keys that are spread over several processes: the flags, and the settings of each process.
+
+use std::fs;
+use std::path::Path;
+use std::str::FromStr;
+
+use clap::Args;
+use quipu_server::{Config, Holding, numbers};
+
+use super::{Given, first, value};
+use crate::exit::Exit;
+
+/// Most ranges of a cluster. More streams than this are slow in NATS.
+const MOST: u16 = 1000;
+
+/// The variable with the number of a process that this program has started.
+pub(super) const OWN: &str = "QUIPU_PROCESS";
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct RangeFlags {
+    /// Processes on this machine over which the keys are spread, each with a port; clients must support Redis Cluster [default: 1]
+    #[arg(long, value_name = "N", env = "QUIPU_CORES")]
+    cores: Option<Given<Count>>,
+    /// Number of ranges into which the keys are divided, the same at all machines; they can move between them [default: --cores]
+    #[arg(long, value_name = "N", env = "QUIPU_RANGES")]
+    ranges: Option<Given<Count>>,
+    /// Ranges that this machine holds, such as 0-3 or 0,2,5 [default: all]
+    #[arg(long, value_name = "NUMBERS", env = "QUIPU_HOLD")]
+    hold: Option<Given<Numbers>>,
+}
+
+/// The number of ranges.
+#[derive(Clone, Copy, Debug)]
+struct Count(u16);
+
+impl FromStr for Count {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let count = text.parse().ok().filter(|count| (1..=MOST).contains(count));
+        count.map(Self).ok_or_else(|| format!("give a number from 1 to {MOST}"))
+    }
+}
+
+/// The numbers of some ranges, ascending.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Numbers(Vec<u16>);
+
+impl FromStr for Numbers {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        numbers(text).map(Self).ok_or("give numbers of ranges, beginning with 0, such as 0-3 or 0,2,5")
+    }
+}
+
+/// The ranges of a cluster, and those of each process on this machine.
+#[derive(Clone, Debug)]
+pub(super) struct Plan {
+    pub(super) count: u16,
+    pub(super) processes: Vec<Vec<u16>>,
+}
+
+impl RangeFlags {
+    /// Returns these settings, with the missing ones taken from `other`.
+    pub(super) fn or(self, other: Self) -> Self {
+        Self {
+            cores: first(self.cores, other.cores),
+            ranges: first(self.ranges, other.ranges),
+            hold: first(self.hold, other.hold),
+        }
+    }
+
+    /// Returns the plan, or `None` if one process has all keys.
+    pub(super) fn plan(self, config: &Config) -> Result<Option<Plan>, Exit> {
+        let refuse = |problem: &str| Err(Exit::usage(problem));
+        let (ranges, wanted) = (value(self.ranges).map(|count| count.0), value(self.hold));
+        let cores = value(self.cores).map_or(1, |count| count.0);
+        let count = ranges.unwrap_or(cores);
+        if ranges.is_none() && wanted.is_some() {
+            return refuse("--hold needs --ranges, the number of all ranges");
+        }
+        if ranges.is_none() && count == 1 {
+            return Ok(None);
+        }
+        if config.log.as_ref().is_some_and(|log| log.only_reads) {
+            return refuse("--read-only follows only logs without ranges: leave out --cores and --ranges");
+        }
+        let held = wanted.map_or_else(|| (0..count).collect(), |numbers| numbers.0);
+        if held.last().is_some_and(|last| *last >= count) {
+            return refuse(&format!("--hold: the ranges have the numbers 0 to {}", count - 1));
+        }
+        if held.len() < usize::from(count) && config.log.is_none() {
+            return refuse("--hold needs --log, through which the machines learn where the other ranges are");
+        }
+        if !config.peers.is_empty() {
+            return refuse("--cores and --ranges need --log in place of --peer");
+        }
+        if usize::from(cores) > held.len() {
+            return refuse(&format!("--cores: {} ranges can use at most as many processes", held.len()));
+        }
+        if cores > 1 && config.port == 0 && !config.has_only_tls() {
+            return refuse("the processes have ports one after the other: give the first one with --port");
+        }
+        let share = |process: usize| process * held.len() / usize::from(cores);
+        let processes =
+            (0..usize::from(cores)).map(|process| held[share(process)..share(process + 1)].to_vec());
+        Ok(Some(Plan { count, processes: processes.collect() }))
+    }
+}
+
+impl Plan {
+    /// Returns the place of this process among those of the plan, or `None` if it is to start them.
+    pub(super) fn place(&self) -> Result<Option<usize>, Exit> {
+        let Ok(place) = std::env::var(OWN) else { return Ok((self.processes.len() == 1).then_some(0)) };
+        let place = place.parse().ok().filter(|place| *place < self.processes.len());
+        place.map(Some).ok_or_else(|| Exit::usage(format!("{OWN} is not the number of a process")))
+    }
+
+    /// Returns the settings of a process. Each port that is given is that of the first one.
+    pub(super) fn config(self, config: Config, place: usize) -> Config {
+        let port = |port: u16| port.saturating_add(u16::try_from(place).unwrap_or(u16::MAX));
+        let address = |address: String| {
+            let parts = address.rsplit_once(':').and_then(|(host, last)| Some((host, last.parse().ok()?)));
+            parts.map_or(address.clone(), |(host, last)| format!("{host}:{}", port(last)))
+        };
+        let mut changed = Config {
+            port: if config.port == 0 { 0 } else { port(config.port) },
+            or_next_port: false,
+            announce: config.announce.map(address),
+            max_memory: config.max_memory.div_ceil(self.processes.len() as u64),
+            ranges: Some(Holding { count: self.count, processes: self.processes, place }),
+            ..config
+        };
+        changed.tls.port = changed.tls.port.map(port);
+        for address in [&mut changed.http.address, &mut changed.http.metrics].into_iter().flatten() {
+            address.set_port(port(address.port()));
+        }
+        changed
+    }
+}
+
+/// Refuses a data folder that was begun with another number of ranges.
+pub(super) fn check_folder(data: &Path, count: u16) -> Result<(), Exit> {
+    let Ok(files) = fs::read_dir(data) else { return Ok(()) };
+    let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
+    let begun = |name: &str| match name.strip_prefix("range-") {
+        Some(rest) => rest.split_once("-of-")?.1.parse::<u16>().ok(),
+        None => (name == "site").then_some(0),
+    };
+    let Some(other) = names.filter_map(|name| begun(&name)).find(|other| *other != count) else {
+        return Ok(());
+    };
+    let held = if other == 0 { "was begun without ranges".to_owned() } else { format!("has {other} ranges") };
+    Err(Exit::usage(format!(
+        "`{}` {held}, and their number cannot change (with --ranges, --cores can): choose another folder with --data, and move the content with `quipu import`",
+        data.display()
+    )))
+}

@@ -1,0 +1,283 @@
+//! Keys that are spread over several processes.
+
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+
+use crate::client::Client;
+use crate::shared_log::Nats;
+use crate::{Folder, program, wait_for};
+
+/// Keys of the ranges 0, 1 and 2 of 3.
+const KEYS: [&str; 3] = ["bar", "c", "foo"];
+
+/// A machine with a process for each range that it holds.
+struct Machine {
+    child: Child,
+    /// The port of range 0.
+    port: u16,
+    folder: Folder,
+    options: String,
+}
+
+impl Machine {
+    fn start(options: &str) -> Self {
+        let (folder, port) = (Folder::new(), free_ports());
+        let child = launch(&folder, port, options);
+        Self { child, port, folder, options: options.to_owned() }
+    }
+
+    fn client(&self, range: u16) -> Client {
+        Client::connect(self.port + range)
+    }
+
+    /// Asks all processes to end, and checks that they do so without a problem.
+    fn stop(&mut self) {
+        terminate(self.child.id());
+        assert_eq!(self.child.wait().unwrap().code(), Some(0));
+    }
+
+    fn restart(&mut self) {
+        self.child = launch(&self.folder, self.port, &self.options);
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            terminate(self.child.id());
+            let _ = self.child.wait();
+        }
+    }
+}
+
+fn terminate(process: u32) {
+    assert!(Command::new("kill").arg(process.to_string()).status().unwrap().success());
+}
+
+/// Returns the first of ten free ports.
+fn free_ports() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(21_000);
+    wait_for("free ports", || {
+        let first =
+            NEXT.fetch_add(10, Ordering::Relaxed) + u16::try_from(std::process::id() % 50).unwrap() * 200;
+        (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(first)
+    })
+}
+
+fn launch(folder: &Folder, port: u16, options: &str) -> Child {
+    let mut command = Command::new(program());
+    command.args(["serve", "--port", &port.to_string(), "--data", "data"]).args(options.split_whitespace());
+    let mut child = command.current_dir(&folder.0).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.contains("try    redis-cli")));
+    std::thread::spawn(move || lines.for_each(drop));
+    child
+}
+
+/// Calls a command as a client of a cluster does: at a server that it knows, and then where that sends it. While a server is missing,
+/// it tries again.
+fn call(mut port: u16, command: &str) -> String {
+    let known = port;
+    wait_for(command, || {
+        let reply = Client::try_connect(port).and_then(|mut client| client.try_call(command));
+        let moved = reply.as_deref().ok().and_then(|reply| reply.strip_prefix("-MOVED ")?.rsplit_once(':'));
+        port = moved.map_or(known, |(_, port)| port.parse().unwrap());
+        reply.ok().filter(|reply| {
+            !["-MOVED", "-CLUSTERDOWN", "-LOADING"].iter().any(|error| reply.starts_with(error))
+        })
+    })
+}
+
+#[test]
+fn each_process_has_the_keys_of_its_range() {
+    let mut machine = Machine::start("--cores 3");
+    for (range, key) in (0..).zip(KEYS) {
+        let mut client = machine.client(range);
+        assert_eq!(client.call(&format!("SET {key} {range}")), "+OK");
+        let other = KEYS[usize::from(range + 1) % 3];
+        let moved = client.call(&format!("GET {other}"));
+        assert!(
+            moved.starts_with("-MOVED ") && moved.ends_with(&format!(":{}", machine.port + (range + 1) % 3))
+        );
+        assert_eq!(client.call("DBSIZE"), ":1");
+        assert_eq!(client.call(&format!("MGET {key} {{{key}}}2")), format!("*[\"{range}\" $-1]"));
+        assert_eq!(
+            client.call(&format!("MSET {key} 1 {other} 2")),
+            "-CROSSSLOT Keys in request don't hash to the same slot"
+        );
+    }
+    // Messages reach subscribers at all processes.
+    let mut subscriber = machine.client(1);
+    subscriber.call("SUBSCRIBE news");
+    machine.client(2).call("PUBLISH news hello");
+    assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
+    machine.stop();
+    machine.restart();
+    for (range, key) in (0..).zip(KEYS) {
+        assert_eq!(machine.client(range).call(&format!("GET {key}")), format!("\"{range}\""));
+    }
+}
+
+#[test]
+fn transactions_and_scripts_stay_within_a_slot() {
+    let machine = Machine::start("--cores 3");
+    let mut client = machine.client(0);
+    client.expect(&[
+        ("MULTI", "+OK"),
+        ("SET bar 1", "+QUEUED"),
+        ("SET {bar}2 2", "+QUEUED"),
+        ("EXEC", "*[+OK +OK]"),
+        ("MULTI", "+OK"),
+        ("SET bar 3", "+QUEUED"),
+        ("SET baz 3", "+QUEUED"),
+        ("EXEC", "-CROSSSLOT Keys in request don't hash to the same slot"),
+        ("GET bar", "\"1\""),
+    ]);
+    let foreign = client.call("EVAL \"return redis.call('SET','foo','1')\" 1 bar");
+    assert!(foreign.contains("attempted to access a non local key"), "{foreign}");
+}
+
+#[test]
+fn a_server_with_several_ranges_works_as_one() {
+    let machine = Machine::start("--ranges 3");
+    let mut client = machine.client(0);
+    client.expect(&[
+        ("ACL SETUSER eve on >pw ~* &* +@all", "+OK"),
+        ("CONFIG SET notify-keyspace-events K$", "+OK"),
+        ("CONFIG SET maxmemory-policy allkeys-lru", "+OK"),
+        ("SCRIPT LOAD \"return redis.call('INCR',KEYS[1])\"", "\"da8455f0535fd532821b3713a4eccd80fc4b8457\""),
+    ]);
+    let library =
+        "#!lua name=l\\nredis.register_function('up', function(k) return redis.call('INCR',k[1]) end)";
+    assert_eq!(client.call(&format!("FUNCTION LOAD \"{library}\"")), "\"l\"");
+    let mut subscriber = machine.client(0);
+    subscriber.call("PSUBSCRIBE __keyspace*");
+    let mut cache = machine.client(0);
+    cache.call("HELLO 3 AUTH eve pw");
+    assert_eq!(cache.call("CLIENT TRACKING ON"), "+OK");
+    for key in KEYS {
+        assert_eq!(cache.call(&format!("GET {key}")), "_");
+    }
+    // Replies keep their order, although each command has a log of its own.
+    let lines: Vec<String> = (0..30).map(|place| format!("INCR {}", KEYS[place % 3])).collect();
+    let expected: Vec<String> = (0..30).map(|place| format!(":{}", place / 3 + 1)).collect();
+    assert_eq!(client.pipeline(&lines), expected);
+    for key in KEYS {
+        assert_eq!(cache.reply(), format!(">[\"invalidate\" *[\"{key}\"]]"));
+        assert_eq!(client.call(&format!("FCALL up 1 {key}")), ":11");
+        assert_eq!(client.call(&format!("EVALSHA da8455f0535fd532821b3713a4eccd80fc4b8457 1 {key}")), ":12");
+        assert!(subscriber.reply().ends_with(&format!("\"__keyspace@0__:{key}\" \"incrby\"]")));
+    }
+    // One client waits for an element, and another one adds it.
+    client.send(b"BLPOP {c}list 0\r\n");
+    machine.client(0).until("INFO clients", |info| info.contains("blocked_clients:1"));
+    assert_eq!(machine.client(0).call("RPUSH {c}list one"), ":1");
+    assert_eq!(client.reply(), "*[\"{c}list\" \"one\"]");
+    // A watched key of one range does not hold up a transaction of it.
+    client.expect(&[
+        ("WATCH c", "+OK"),
+        ("GET foo", "\"12\""),
+        ("MULTI", "+OK"),
+        ("PING", "+QUEUED"),
+        ("INCR c", "+QUEUED"),
+        ("EXEC", "*[+PONG :13]"),
+        ("WATCH c", "+OK"),
+        ("MULTI", "+OK"),
+        ("INCR foo", "+QUEUED"),
+        ("EXEC", "-CROSSSLOT Keys in request don't hash to the same slot"),
+        ("DBSIZE", ":3"),
+        ("FLUSHALL", "+OK"),
+        ("DBSIZE", ":0"),
+    ]);
+}
+
+#[test]
+fn a_killed_process_starts_again() {
+    let machine = Machine::start("--cores 2");
+    let mut client = machine.client(1);
+    assert_eq!(client.call("SET foo 1"), "+OK");
+    let info = client.call("INFO server");
+    let process = info.split_once("process_id:").unwrap().1.split_once('\\').unwrap().0.to_owned();
+    assert!(Command::new("kill").args(["-9", &process]).status().unwrap().success());
+    let value =
+        wait_for("the new process", || Client::try_connect(machine.port + 1).ok()?.try_call("GET foo").ok());
+    assert_eq!(value, "\"1\"");
+}
+
+/// Increments a key of each range until `moves` is over, and compares the values.
+fn count_while(known: u16, moves: impl FnOnce()) {
+    let is_over = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let count = move |key: &'static str| {
+            let mut count = 0;
+            while !is_over.load(Ordering::Relaxed) {
+                count += 1;
+                assert!(call(known, &format!("INCR {key}")).starts_with(':'));
+            }
+            (key, count)
+        };
+        let writers = KEYS.map(|key| scope.spawn(move || count(key)));
+        moves();
+        is_over.store(true, Ordering::Relaxed);
+        for (key, count) in writers.map(|writer| writer.join().unwrap()) {
+            assert_eq!(call(known, &format!("GET {key}")), format!("\"{count}\""), "{key}");
+        }
+    });
+}
+
+#[test]
+fn ranges_move_between_servers_without_losing_a_write() {
+    let Some(nats) = Nats::start() else { return };
+    let start = |name: &str, held: &str| {
+        Machine::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
+    };
+    let (ann, bob) = (start("ann", "0,2"), start("bob", "1"));
+    let (ann, bob) = (ann.port, bob.port);
+    assert_eq!(call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
+    count_while(ann, || {
+        for (range, from, to) in [(2, ann, bob), (1, bob, ann), (0, ann, bob), (2, bob, ann), (1, ann, bob)] {
+            let moved = Command::new(program())
+                .args(["move", &range.to_string(), "--server", &format!("127.0.0.1:{from}")])
+                .args(["--to", &format!("127.0.0.1:{to}")])
+                .output()
+                .unwrap();
+            assert!(moved.status.success(), "{}", String::from_utf8_lossy(&moved.stderr));
+        }
+    });
+    // The pieces of a stock have moved with their range.
+    assert_eq!(call(ann, "QUIPU.STOCK TAKE {foo}tickets 5"), ":0");
+    // Servers that have given a range up are no members any more.
+    Client::connect(bob).until("QUIPU.MEMBERS", |members| !members.contains("away"));
+    // Commands that concern all keys of a server.
+    let mut client = Client::connect(bob);
+    client.until("DBSIZE", |size| size == ":2");
+    assert_eq!(client.call("CONFIG GET hold"), "*[\"hold\" \"0,1\"]");
+    let mut keys = client.call("KEYS *");
+    assert!(keys.contains("\"bar\"") && keys.contains("\"c\""), "{keys}");
+    keys = client.call("SCAN 0");
+    let next = keys.split('"').nth(1).unwrap().to_owned();
+    keys += &client.call(&format!("SCAN {next}"));
+    assert!(keys.contains("\"bar\"") && keys.contains("\"c\""), "{keys}");
+    client.expect(&[("FLUSHALL", "+OK"), ("DBSIZE", ":0"), ("RANDOMKEY", "$-1")]);
+}
+
+#[test]
+fn a_server_is_replaced_without_losing_a_write() {
+    let Some(nats) = Nats::start() else { return };
+    let start = |name: &str, held: &str| {
+        Machine::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
+    };
+    let (ann, mut old) = (start("ann", "0,2"), start("bob", "1"));
+    assert_eq!(call(ann.port, "QUIPU.STOCK ADD {c}tickets 5"), ":5");
+    count_while(ann.port, || {
+        for name in ["cem", "dan"] {
+            let new = start(name, "1");
+            ann.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", new.port)));
+            old.stop();
+            old = new;
+        }
+    });
+    assert_eq!(call(ann.port, "QUIPU.STOCK TAKE {c}tickets 5"), ":0");
+}
