@@ -16,7 +16,7 @@ use crate::clients::{Site, command, install};
 use crate::command::run_quietly;
 use crate::steps::build_quipu;
 
-#[expect(clippy::unwrap_used, reason = "the file belongs to tests")]
+#[expect(dead_code, clippy::unwrap_used, reason = "the file belongs to tests")]
 #[path = "../../crates/quipu/tests/serve/proxy.rs"]
 mod proxy;
 use proxy::Proxy;

@@ -337,7 +337,7 @@ async fn run(
         config.max_clients = clients;
     }
     let more = std::mem::take(&mut config.more);
-    let held = config.ranges.as_ref().map_or_else(|| vec![0], |holding| holding.own().to_vec());
+    let held = start::held(&config);
     let (mut server, mut begun) = (None, Vec::new());
     for range in held {
         let reports = Reports::new(Rc::clone(&tell), config.level);

@@ -28,6 +28,13 @@ pub(crate) struct Opened {
     pub(crate) notes: Vec<String>,
 }
 
+/// Returns the ranges with which the server begins. 0 stands for all keys if these are not spread.
+pub(crate) fn held(config: &Config) -> Vec<u16> {
+    let Some(holding) = &config.ranges else { return vec![0] };
+    holding.forget_earlier(&config.data);
+    holding.held(&config.data, holding.place)
+}
+
 /// Reads a range, or all keys, from its folder.
 pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> Result<Opened, StartError> {
     let folder = config.folder(range);

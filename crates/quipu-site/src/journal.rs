@@ -18,6 +18,8 @@ mod cluster;
 mod copy;
 mod engine;
 mod reader;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;

@@ -8,7 +8,7 @@ use crate::StartError;
 use crate::config::size;
 use crate::limits::reserve_files;
 use crate::moving::NAME;
-use crate::ranges::numbers;
+use crate::ranges::{listed, numbers};
 use crate::server::Server;
 use crate::session::Session;
 use crate::stats::Stats;
@@ -78,10 +78,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "hold",
-        |server| {
-            let wanted = server.ranges.iter().flat_map(|ranges| &ranges.wanted);
-            wanted.map(ToString::to_string).collect::<Vec<_>>().join(",")
-        },
+        |server| listed(server.ranges.iter().flat_map(|ranges| &ranges.wanted)),
         |server, value| {
             server.wish_to_hold(numbers(value).ok_or("give numbers of ranges, such as 0-3 or 0,2,5")?)
         },

@@ -37,6 +37,9 @@ const MOST: usize = 256;
 /// Longest message with its headers, in bytes.
 const LONGEST_MESSAGE: usize = 800_000;
 
+/// The number of servers that keep a new log, if NATS has several.
+const REPLICAS: usize = 3;
+
 /// Longest part of a copy, in bytes.
 const LONGEST: usize = 1 << 30;
 
@@ -104,6 +107,8 @@ pub(super) struct Engine {
     pub(super) directory: Option<String>,
     context: Context,
     stream: Stream<()>,
+    /// The number of servers that keep the stream. As many keep the copy.
+    replicas: usize,
     subject: String,
     /// The state of the connection.
     events: watch::Receiver<Option<String>>,
@@ -152,6 +157,20 @@ pub(super) fn site_of(token: &str) -> String {
     percent_decode_str(token).decode_utf8_lossy().into_owned()
 }
 
+/// Returns true from version 2.10 of NATS on. Before, a replicated stream can accept two messages under the same condition.
+fn can_replicate(version: &str) -> bool {
+    let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0_u32));
+    (numbers.next(), numbers.next()) >= (Some(2), Some(10))
+}
+
+/// Refuses a stream that may not keep the messages of a site in order.
+fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
+    if replicas <= 1 || can_replicate(version) {
+        return Ok(());
+    }
+    Err(Error(format!("a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}")))
+}
+
 impl Engine {
     /// Connects to the log of a range, or to that of all keys.
     pub(super) async fn connect(
@@ -195,14 +214,18 @@ impl Engine {
             )));
         }
         let context = ContextBuilder::new().timeout(PATIENCE).ack_timeout(PATIENCE).build(client.clone());
-        let stream = format!("{name}-0");
+        let (stream, about) = (format!("{name}-0"), client.server_info());
         let config = stream::Config {
             name: stream.clone(),
             subjects: vec![format!("{name}.0.*")],
             max_message_size: -1,
+            num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
             ..stream::Config::default()
         };
-        context.get_or_create_stream(config).await.map_err(failed("NATS has no stream for the log"))?;
+        let found =
+            context.get_or_create_stream(config).await.map_err(failed("NATS has no stream for the log"))?;
+        let replicas = found.cached_info().config.num_replicas;
+        check_replicas(&about.version, replicas)?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
@@ -211,6 +234,7 @@ impl Engine {
             directory,
             context,
             stream,
+            replicas,
             events,
             reading: Mutex::default(),
             loading: Mutex::default(),
@@ -298,7 +322,11 @@ impl Engine {
 
     async fn bucket(&self) -> Result<ObjectStore, Error> {
         if !self.has_bucket.get() && self.context.get_object_store(&self.name).await.is_err() {
-            let config = object_store::Config { bucket: self.name.clone(), ..Default::default() };
+            let config = object_store::Config {
+                bucket: self.name.clone(),
+                num_replicas: self.replicas,
+                ..Default::default()
+            };
             self.context.create_object_store(config).await.map_err(failed("NATS has no place for copies"))?;
         }
         self.has_bucket.set(true);
@@ -363,6 +391,13 @@ mod tests {
             parts("one,tls://u:p@two:1/shop"),
             ("shop".to_owned(), "nats://one tls://u:p@two:1".to_owned())
         );
+    }
+
+    #[test]
+    fn only_newer_versions_of_nats_may_replicate_the_log() {
+        let versions = ["2.9.10", "2.10.27", "2.12.0-RC.1", "3.0.0"];
+        assert_eq!(versions.map(|version| check_replicas(version, 3).is_ok()), [false, true, true, true]);
+        assert!(check_replicas("2.9.10", 1).is_ok());
     }
 
     #[test]

@@ -5,8 +5,10 @@
 //!
 //! - `slots.rs`: the slot of a key. `map.rs`: the servers that hold each range. `relay.rs`: published messages for clients at other servers.
 //! - `route.rs`: the shard of a command. `everywhere.rs`: commands that concern all shards. `moves.rs`: taking ranges, and giving them up.
+//!   `held.rs`: the result of that, for the next start.
 
 mod everywhere;
+mod held;
 mod map;
 mod moves;
 mod relay;
@@ -19,6 +21,7 @@ use tokio::task::JoinHandle;
 
 use crate::clock::steady;
 use crate::config::Config;
+pub(crate) use held::listed;
 use map::{Holder, Map};
 pub(crate) use moves::follow_wishes;
 use relay::Relay;
@@ -41,13 +44,6 @@ pub struct Holding {
     pub place: usize,
 }
 
-impl Holding {
-    /// Returns the ranges of this process.
-    pub fn own(&self) -> &[u16] {
-        self.processes.get(self.place).map_or(&[], Vec::as_slice)
-    }
-}
-
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
     pub(crate) count: u16,
@@ -56,8 +52,10 @@ pub(crate) struct Ranges {
     map: Map,
     /// The ranges that this server should hold.
     pub(crate) wanted: BTreeSet<u16>,
-    /// The ranges that it gives up.
+    /// The ranges whose clients it sends to others.
     leaving: BTreeSet<u16>,
+    /// The range that it gives up. No write is accepted there, even if the other server disappears: the folder is about to be removed.
+    giving: Option<u16>,
     /// The tasks of each shard.
     pub(crate) tasks: BTreeMap<u16, JoinHandle<()>>,
     relay: Relay,
@@ -68,12 +66,13 @@ impl Ranges {
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
+        let own = holding.held(&config.data, holding.place);
         let me = Holder {
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or_default(),
             tls_port: config.tls.port.filter(|_| !config.has_only_tls()),
-            ranges: holding.own().to_vec(),
-            held: holding.own().to_vec(),
+            ranges: own.clone(),
+            held: own.clone(),
             count: holding.count,
         };
         let mut map = Map::default();
@@ -81,16 +80,16 @@ impl Ranges {
             let port = usize::from(port) + place;
             u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
         };
-        for (place, ranges) in holding.processes.iter().enumerate() {
+        for place in 0..holding.processes.len() {
+            let ranges = holding.held(&config.data, place);
             let tls_port = me.tls_port.map(|port| beside(port, place));
-            let neighbour =
-                Holder { port: beside(me.port, place), tls_port, ranges: ranges.clone(), ..me.clone() };
+            let neighbour = Holder { port: beside(me.port, place), tls_port, ranges, ..me.clone() };
             let is_silent = config.log.is_none() || place == holding.place;
             map.hear(neighbour, true, (!is_silent).then(steady));
         }
-        let (wanted, leaving) = (holding.own().iter().copied().collect(), BTreeSet::new());
+        let (wanted, leaving) = (own.into_iter().collect(), BTreeSet::new());
         let (tasks, relay) = (BTreeMap::new(), Relay::default());
-        Self { count: holding.count, me, map, wanted, leaving, tasks, relay }
+        Self { count: holding.count, me, map, wanted, leaving, giving: None, tasks, relay }
     }
 
     /// Returns a range by its number.
@@ -135,12 +134,14 @@ impl Ranges {
     /// Sends clients with keys of a range to another server.
     fn give_up(&mut self, range: u16) {
         self.leaving.insert(range);
+        self.giving = Some(range);
         self.me.ranges.retain(|held| *held != range);
     }
 
     /// Ends that. If this server still has the range, the next notice says so.
     fn end_move(&mut self, range: u16) {
         self.leaving.remove(&range);
+        self.giving = None;
     }
 
     /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use quipu_site::Log;
 use tokio::time::sleep;
 
 use crate::clock::instant;
@@ -16,7 +17,7 @@ use crate::{StartError, journal, start, stop};
 /// Interval at which the server looks for work, and whether something has ended.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Longest time for clients that wait in a shard which ends.
+/// Longest time for clients that wait in a shard which ends, and for the site that takes it over.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
@@ -67,6 +68,12 @@ impl Server {
         }
     }
 
+    /// Saves the ranges with which the next start begins.
+    fn save_held(&self, held: &[u16]) -> Result<(), StartError> {
+        let (data, Some(holding)) = (&self.config.data, &self.config.ranges) else { return Ok(()) };
+        holding.save(data, held).map_err(|error| StartError::Data { path: data.clone(), error })
+    }
+
     fn wants(&self, range: u16) -> bool {
         self.ranges.as_ref().is_some_and(|ranges| ranges.wanted.contains(&range))
     }
@@ -112,6 +119,7 @@ async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
         let mut opened = start::open(&server.config, server.port, range, server.reports.of_range(range))?;
         let (policy, samples) = server.site.store.policy();
         opened.shard.site.store.set_policy(policy, samples);
+        server.save_held(&[server.held(), vec![range]].concat())?;
         server.add(opened.shard);
         opened.addresses
     };
@@ -141,8 +149,7 @@ async fn give(server: &Rc<Handle>, range: u16) {
         sleep(LOOK).await;
     }
     wait_for_script(&shard).await;
-    let is_handed_in = stop::give_stocks_away(&shard).await && stop::hand_on(&shard).await;
-    if is_handed_in {
+    if stop::give_stocks_away(&shard).await && stop::hand_on(&shard).await && is_taken_over(&shard).await {
         close(server, &shard, range).await;
     }
     if let Some(ranges) = &mut server.borrow_mut().ranges {
@@ -150,7 +157,19 @@ async fn give(server: &Rc<Handle>, range: u16) {
     }
 }
 
-/// Ends a shard whose changes all are in the log that the sites share.
+/// Waits until another site has all changes of a shard. The log that all share is not enough, because it can lose its end.
+async fn is_taken_over(shard: &Handle) -> bool {
+    let (begin, end) = (instant(), shard.borrow().log.end());
+    while begin.elapsed() < PATIENCE {
+        if shard.borrow().site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end) {
+            return true;
+        }
+        sleep(LOOK).await;
+    }
+    false
+}
+
+/// Ends a shard whose changes all are at another site.
 async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     journal::leave(shard).await;
     let (disk, folder) = {
@@ -168,6 +187,11 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     let mut server = server.borrow_mut();
     server.remove(range);
     server.tell_all_stale();
+    if let Err(error) = server.save_held(&server.held()) {
+        return server
+            .reports
+            .tell(Level::Warning, format!("the next start holds range {range} again: {error}"));
+    }
     // If the range returns, it comes from the others. A folder that is left over only takes space.
     let _ = std::fs::remove_dir_all(folder);
 }

@@ -79,7 +79,7 @@ impl Ranges {
             return Ok(None);
         }
         match self.other_holder(range) {
-            None if !is_here => Err("CLUSTERDOWN Hash slot not served"),
+            None if !is_here || self.giving == Some(range) => Err("CLUSTERDOWN Hash slot not served"),
             holder => Ok(holder),
         }
     }

@@ -166,6 +166,12 @@ impl MoveCommand {
             if begin.elapsed() > PATIENCE {
                 return Err(problem);
             }
+            if !to.held()?.contains(&range) {
+                return Err(Exit::usage(format!(
+                    "{} cannot take range {range}: its output says why",
+                    self.to
+                )));
+            }
             line.tell(|| format!("{} receives range {range}", self.to));
             sleep(LOOK);
         }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 
 use crate::client::Client;
-use crate::shared_log::Nats;
+use crate::nats::Nats;
 use crate::{Folder, program, wait_for};
 
 /// Keys of the ranges 0, 1 and 2 of 3.
@@ -26,6 +26,11 @@ impl Machine {
         let (folder, port) = (Folder::new(), free_ports());
         let child = launch(&folder, port, options);
         Self { child, port, folder, options: options.to_owned() }
+    }
+
+    /// Starts a machine with some of three ranges.
+    fn holding(nats: &Nats, name: &str, held: &str) -> Self {
+        Self::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
     }
 
     fn client(&self, range: u16) -> Client {
@@ -227,23 +232,52 @@ fn count_while(known: u16, moves: impl FnOnce()) {
     });
 }
 
+/// Runs `quipu move`. Fails with its message.
+fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
+    let moved = Command::new(program())
+        .args(["move", &range.to_string(), "--server", &format!("127.0.0.1:{from}")])
+        .args(["--to", &format!("127.0.0.1:{to}")])
+        .output()
+        .unwrap();
+    if moved.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&moved.stderr).into_owned()) }
+}
+
+#[test]
+fn a_move_outlives_a_restart_with_the_same_flags() {
+    let Some(nats) = Nats::start() else { return };
+    let mut machines = [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+    let [ann, bob] = machines.each_ref().map(|machine| machine.port);
+    assert_eq!(call(ann, "INCR foo"), ":1");
+    move_range(2, ann, bob).unwrap();
+    wait_for("the end", || (!machines[0].folder.0.join("data/range-2-of-3").exists()).then_some(()));
+    machines.iter_mut().for_each(Machine::stop);
+    machines.iter_mut().for_each(Machine::restart);
+    let held = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));
+    assert_eq!(held, ["*[\"hold\" \"0\"]", "*[\"hold\" \"1,2\"]"]);
+    assert_eq!(call(ann, "INCR foo"), ":2");
+    // Each range has a stream of its own, so that no reader needs a filter.
+    assert!((0..3).all(|range| nats.messages(&format!("shop-3-{range}-0")).exists()));
+}
+
+#[test]
+fn a_move_ends_if_the_other_server_cannot_take_the_range() {
+    let Some(nats) = Nats::start() else { return };
+    let machine = Machine::start(&format!("--ranges 4 --cores 2 {}", nats.option()));
+    // The processes share the folder of the range.
+    let problem = move_range(0, machine.port, machine.port + 1).unwrap_err();
+    assert!(problem.contains("cannot take range 0"), "{problem}");
+}
+
 #[test]
 fn ranges_move_between_servers_without_losing_a_write() {
     let Some(nats) = Nats::start() else { return };
-    let start = |name: &str, held: &str| {
-        Machine::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
-    };
+    let start = |name, held| Machine::holding(&nats, name, held);
     let (ann, bob) = (start("ann", "0,2"), start("bob", "1"));
     let (ann, bob) = (ann.port, bob.port);
     assert_eq!(call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
     count_while(ann, || {
         for (range, from, to) in [(2, ann, bob), (1, bob, ann), (0, ann, bob), (2, bob, ann), (1, ann, bob)] {
-            let moved = Command::new(program())
-                .args(["move", &range.to_string(), "--server", &format!("127.0.0.1:{from}")])
-                .args(["--to", &format!("127.0.0.1:{to}")])
-                .output()
-                .unwrap();
-            assert!(moved.status.success(), "{}", String::from_utf8_lossy(&moved.stderr));
+            move_range(range, from, to).unwrap();
         }
     });
     // The pieces of a stock have moved with their range.
@@ -266,9 +300,7 @@ fn ranges_move_between_servers_without_losing_a_write() {
 #[test]
 fn a_server_is_replaced_without_losing_a_write() {
     let Some(nats) = Nats::start() else { return };
-    let start = |name: &str, held: &str| {
-        Machine::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
-    };
+    let start = |name, held| Machine::holding(&nats, name, held);
     let (ann, mut old) = (start("ann", "0,2"), start("bob", "1"));
     assert_eq!(call(ann.port, "QUIPU.STOCK ADD {c}tickets 5"), ":5");
     count_while(ann.port, || {

@@ -1,70 +1,11 @@
 //! Sites that exchange their changes through a log in NATS JetStream.
 
-use std::net::TcpListener;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-
 use crate::client::Client;
-use crate::{Folder, Site, tool, wait_for};
-
-/// A running NATS server.
-pub(crate) struct Nats {
-    program: PathBuf,
-    child: Child,
-    port: u16,
-    folder: Folder,
-}
-
-impl Nats {
-    /// Starts a server, if the program is there.
-    pub(crate) fn start() -> Option<Self> {
-        let program = tool("nats-server")?;
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let folder = Folder::new();
-        let child = launch(&program, port, &folder);
-        Some(Self { program, child, port, folder })
-    }
-
-    /// Kills the server and starts it again with the same folder.
-    fn restart(&mut self) {
-        self.stop();
-        self.child = launch(&self.program, self.port, &self.folder);
-    }
-
-    fn stop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
-    pub(crate) fn option(&self) -> String {
-        format!("--log nats://ann:s3cret@127.0.0.1:{}/shop", self.port)
-    }
-}
-
-impl Drop for Nats {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
-fn launch(program: &PathBuf, port: u16, folder: &Folder) -> Child {
-    let mut command = Command::new(program);
-    let settings = folder.0.join("conf");
-    if settings.exists() {
-        command.arg("--config").arg(settings);
-    }
-    command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);
-    command
-        .arg(&folder.0)
-        .args(["--user", "ann", "--pass", "s3cret"])
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    command.spawn().unwrap()
-}
+use crate::nats::Nats;
+use crate::{Site, wait_for};
 
 /// Waits until all sites show the same value.
-fn until_all(sites: &[&Site], command: &str, value: &str) {
+pub(crate) fn until_all(sites: &[&Site], command: &str, value: &str) {
     for site in sites {
         site.client().until(command, |reply| reply == value);
     }

@@ -1,0 +1,110 @@
+//! Rules of the journal whose violation is too rare for the fault search.
+
+use std::num::NonZeroU64;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{FORMAT, Replies, Store};
+
+use super::{Ask, ON_JOURNAL, Posted, Told};
+use crate::{CopyStep, Effect, Input, MemoryLog, Now, Opened, Settings, Site, Waiting};
+
+/// Creates a site of a cluster, or a new one.
+fn site(name: &str, cluster: u64) -> Site {
+    let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+    let settings = Settings {
+        address: format!("{ON_JOURNAL}{name}"),
+        peers: Vec::new(),
+        cluster: NonZeroU64::new(cluster),
+        copy_after: u64::MAX,
+        copy_every: 0,
+        piece: 100,
+        format: FORMAT,
+    };
+    Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, cluster)
+}
+
+#[test]
+fn a_journal_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster() {
+    let mut sites = [site("paris", 0), site("stray", 5)];
+    let mut tell = |at: usize, told| {
+        let mut out = Vec::new();
+        sites[at].step(Input::Journal(told), &mut MemoryLog::default(), Now::default(), &mut out);
+        out
+    };
+    // Both find an empty journal.
+    let mut posted = Vec::new();
+    for (at, position) in [(0, 1), (1, 2)] {
+        let asked = tell(at, Told::Began { first: 1, last: 0, own: 0 });
+        let [Effect::Journal(Ask::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
+        let site = NodeName::new(["paris", "stray"][at]);
+        posted.push(Posted { position, site, message: message.clone() });
+    }
+    let mut complaints = |at, position| {
+        tell(at, Told::Appended(position));
+        tell(at, Told::Part(None));
+        let out = tell(at, Told::Read(&posted));
+        out.iter()
+            .filter(|effect| matches!(effect, Effect::Tell(_, text) if text.contains("another cluster")))
+            .count()
+    };
+    assert_eq!([complaints(0, 1), complaints(1, 2)], [0, 1]);
+    assert!(!sites[0].is_loading());
+}
+
+/// A site of a cluster, with its log.
+struct Paris(Site, MemoryLog);
+
+impl Paris {
+    /// Returns the site and the message with which its session begins, at position 1.
+    fn begin() -> (Self, Posted) {
+        let mut paris = Self(site("paris", 5), MemoryLog::default());
+        let asked = paris.tell(Told::Began { first: 1, last: 0, own: 0 });
+        let [Ask::Append(0, message)] = &asked[..] else { panic!("{asked:?}") };
+        (paris, Posted { position: 1, site: NodeName::new("paris"), message: message.clone() })
+    }
+
+    /// Returns what the site asks of the engine.
+    fn step(&mut self, input: Input<'_>) -> Vec<Ask> {
+        let mut out = Vec::new();
+        self.0.step(input, &mut self.1, Now::default(), &mut out);
+        out.into_iter()
+            .filter_map(|effect| if let Effect::Journal(ask) = effect { Some(ask) } else { None })
+            .collect()
+    }
+
+    fn tell(&mut self, told: Told<'_>) -> Vec<Ask> {
+        self.step(Input::Journal(told))
+    }
+}
+
+#[test]
+fn frames_are_appended_only_after_the_first_message_of_the_session_was_read() {
+    let (mut paris, fence) = Paris::begin();
+    paris.0.store.execute(&[b"INCR", b"n"], &mut Replies::default());
+    let mut appends = |told| {
+        let asked = [paris.tell(told), paris.tell(Told::Room)].concat();
+        asked.iter().any(|ask| matches!(ask, Ask::Append(1, _)))
+    };
+    let read = [fence];
+    let steps = [Told::Appended(1), Told::Part(None), Told::Read(&[]), Told::Read(&read)];
+    assert_eq!(steps.map(&mut appends), [false, false, false, true]);
+}
+
+#[test]
+fn no_copy_begins_while_a_frame_waits_for_another_one() {
+    let (mut paris, fence) = Paris::begin();
+    for told in [Told::Appended(1), Told::Part(None), Told::Read(&[fence])] {
+        paris.tell(told);
+    }
+    let mut tokyo = Store::new(ReplicaId::new(NodeName::new("tokyo"), 1), 7);
+    let [first, second] = [(); 2].map(|()| {
+        tokyo.execute(&[b"INCR", b"n"], &mut Replies::default());
+        tokyo.take_frames().next().unwrap().bytes
+    });
+    paris.0.journal.as_mut().unwrap().must_save = true;
+    let copies = [second, first].map(|frame| {
+        paris.0.learn(frame, &mut paris.1, Now::default()).unwrap();
+        paris.step(Input::Tick).contains(&Ask::Save(CopyStep::Begin))
+    });
+    assert_eq!(copies, [false, true]);
+}

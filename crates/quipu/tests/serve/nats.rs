@@ -1,0 +1,73 @@
+//! A server of NATS, which keeps the log that sites share.
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use crate::{Folder, tool};
+
+/// A running NATS server.
+pub(crate) struct Nats {
+    program: PathBuf,
+    child: Child,
+    pub(crate) port: u16,
+    pub(crate) folder: Folder,
+}
+
+impl Nats {
+    /// Starts a server, if the program is there.
+    pub(crate) fn start() -> Option<Self> {
+        let program = tool("nats-server")?;
+        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let folder = Folder::new();
+        let child = launch(&program, port, &folder);
+        Some(Self { program, child, port, folder })
+    }
+
+    /// Kills the server and starts it again with the same folder.
+    pub(crate) fn restart(&mut self) {
+        self.stop();
+        self.child = launch(&self.program, self.port, &self.folder);
+    }
+
+    pub(crate) fn stop(&mut self) {
+        // It may have ended by itself.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+
+    pub(crate) fn option(&self) -> String {
+        Self::option_at(self.port)
+    }
+
+    /// Returns the flag for a log at another port, such as that of a proxy.
+    pub(crate) fn option_at(port: u16) -> String {
+        format!("--log nats://ann:s3cret@127.0.0.1:{port}/shop")
+    }
+
+    /// Returns the folder with the messages of a stream.
+    pub(crate) fn messages(&self, stream: &str) -> PathBuf {
+        self.folder.0.join("jetstream/$G/streams").join(stream).join("msgs")
+    }
+}
+
+impl Drop for Nats {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn launch(program: &PathBuf, port: u16, folder: &Folder) -> Child {
+    let mut command = Command::new(program);
+    let settings = folder.0.join("conf");
+    if settings.exists() {
+        command.arg("--config").arg(settings);
+    }
+    command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);
+    command
+        .arg(&folder.0)
+        .args(["--user", "ann", "--pass", "s3cret"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    command.spawn().unwrap()
+}
