@@ -257,9 +257,12 @@ pub(super) fn shift(
         return Ok(());
     }
     store.elements(to)?;
+    store.needs_lists()?;
+    // A list whose only element goes round is empty for a moment, and must keep its deadline.
+    store.refresh(to);
     let taken = store.take(from, from_head, 1);
     for value in &taken {
-        store.push(to, to_head, &[value])?;
+        store.push_elements(to, to_head, &[value]);
     }
     ok_or_null(taken.first().map(Vec::as_slice), out);
     Ok(())

@@ -89,6 +89,16 @@ fn an_element_that_both_sites_take_is_removed_once() {
 }
 
 #[test]
+fn a_list_whose_only_element_goes_round_keeps_its_deadline() {
+    let mut sites = Sites::of(FORMAT);
+    for line in ["RPUSH l a", "EXPIRE l 1000", "RPOPLPUSH l l"] {
+        sites.call(0, line);
+    }
+    sites.heal();
+    assert_eq!([0, 1].map(|site| show(&sites.call(site, "TTL l"))), ["1000", "1000"]);
+}
+
+#[test]
 fn a_removal_of_many_elements_is_a_small_change() {
     let mut sites = Sites::of(FORMAT);
     let elements = (0..5000).map(|number| number.to_string()).collect::<Vec<_>>().join(" ");
