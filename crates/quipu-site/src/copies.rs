@@ -24,6 +24,8 @@ pub(crate) struct Copies {
     size: u64,
     /// The first copy of content that came from another site. The folder needs it to be complete.
     awaited: Option<u64>,
+    /// True if a copy must begin although the log is short.
+    is_wanted: bool,
     /// The time from which the next copy may begin.
     next: u64,
     /// [`Store::flushes`] when the latest copy began.
@@ -38,6 +40,11 @@ impl Copies {
     /// Returns the position up to which the newest copy covers the log.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
+    }
+
+    /// Asks for a copy, so that a start does not depend on the log so far.
+    pub(crate) const fn want(&mut self) {
+        self.is_wanted = true;
     }
 
     pub(crate) fn end(&mut self, position: u64, size: Option<u64>) {
@@ -58,9 +65,10 @@ impl Copies {
     /// After a flush there is little content, and a copy frees the disk.
     fn is_due(&self, end: u64, flushes: u64, least: u64, now: Now) -> bool {
         let growth = end - self.newest.min(end);
+        let is_needed = self.is_wanted || self.awaited.is_some() || self.flushes != flushes;
         self.unfinished.is_none()
             && self.ended >= self.begun
-            && (growth > least.max(self.size) || self.awaited.is_some() || self.flushes != flushes)
+            && (growth > least.max(self.size) || is_needed)
             && now.steady >= self.next
     }
 }
@@ -90,7 +98,7 @@ impl Site {
             self.copies.awaited = self.copies.begun;
         }
         self.copies.next = now.steady + self.settings.copy_every;
-        self.copies.flushes = self.store.flushes();
+        (self.copies.flushes, self.copies.is_wanted) = (self.store.flushes(), false);
     }
 
     /// Saves the next piece of the unfinished copy.

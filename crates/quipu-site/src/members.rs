@@ -66,6 +66,8 @@ impl Site {
             self.call(&[b"HDEL", RESERVED, name.as_bytes()]);
         }
         self.found(number);
+        // After damage to the earlier log, the site would be one of the old cluster again, and nobody would send what it lacks.
+        self.copies.want();
     }
 
     /// Writes this site's address into the list of members, unless it is already there. Others may have forgotten the site

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 use crate::settings::refusal;
-use crate::{Folder, Site};
+use crate::{Folder, Site, wait_for};
 
 /// Changes a byte in the middle of a key's name in the newest file of the log.
 fn damage(site: &Site, key: &str) {
@@ -128,6 +128,17 @@ fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
     backup.stop();
     backup.restart();
     backup.client().expect(&[("GET k", "\"changed\"")]);
+}
+
+#[test]
+fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() {
+    let mut paris = Site::start("paris", "");
+    let _tokyo = Site::join("tokyo", &paris);
+    paris.client().until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
+    paris.stop();
+    assert!(!paris.files().any(|name| name.starts_with("copy-")));
+    let backup = start_copy(&paris, "paris", "--alone");
+    wait_for("a copy", || backup.files().find(|name| name.starts_with("copy-0")));
 }
 
 #[test]
