@@ -27,6 +27,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Time between two looks at the progress while a client waits for its end.
 const SHORT: Duration = Duration::from_millis(5);
 
+/// Time for which `REPLICAOF NO ONE` waits for a lost link, in milliseconds.
+const RESUME: u64 = 5000;
+
 /// Most commands that are executed together.
 const MOST: usize = 1000;
 
@@ -69,7 +72,11 @@ pub(crate) enum Stage {
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     stage: AtomicU8,
+    /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
+    is_leaving: AtomicBool,
     stops: AtomicBool,
+    /// True if there was no link at that time.
+    was_unlinked: AtomicBool,
     /// True if the copy is complete.
     is_whole: AtomicBool,
     /// True if clients have written here since the copy began, or another site has changed something.
@@ -111,19 +118,16 @@ impl Following {
     /// Tells the thread to end. A copy ends at once. After it, the thread first executes what the Redis has changed so far, unless
     /// this is called again.
     pub(crate) fn stop(&self) {
-        let is_again = self.progress.stops.swap(true, Relaxed);
-        if is_again || self.progress.stage() != Stage::Follows {
-            return self.progress.cut();
-        }
         let (source, progress) = (self.source.clone(), Arc::clone(&self.progress));
+        let is_again = progress.is_leaving.swap(true, Relaxed);
+        if is_again || !progress.is_whole.load(Relaxed) || progress.stage() == Stage::Ended {
+            return progress.stop();
+        }
         spawn(move || {
             if let Some(end) = source.end() {
-                progress.end.store(end, Relaxed);
-                while progress.stage() == Stage::Follows && progress.offset() < end {
-                    park_timeout(SHORT);
-                }
+                progress.wait_for(end);
             }
-            progress.cut();
+            progress.stop();
         });
     }
 }
@@ -205,13 +209,35 @@ impl Progress {
             format!("OK, but the copy is incomplete: {keys} keys have arrived, and FLUSHALL removes them")
         } else if missing > 0 {
             format!("OK, but the link was lost before the last {missing} bytes of changes")
+        } else if self.was_unlinked.load(Relaxed) && self.is_whole.load(Relaxed) {
+            "OK, but the link was lost: what the Redis has changed since then is missing".to_owned()
         } else {
             "OK".to_owned()
         }
     }
 
+    /// Waits until the changes up to a place are executed here, or the link stays lost.
+    fn wait_for(&self, end: u64) {
+        self.end.store(end, Relaxed);
+        let mut linked = steady();
+        while !self.stops.load(Relaxed) {
+            match self.stage() {
+                Stage::Follows if self.offset() >= end => return,
+                Stage::Follows | Stage::Copies => linked = steady(),
+                Stage::Connects if steady() < linked + RESUME => {}
+                Stage::Connects | Stage::Ended => return,
+            }
+            park_timeout(SHORT);
+        }
+    }
+
     /// Ends the connection to the Redis. The thread reads what has arrived, and then its end.
-    fn cut(&self) {
+    fn stop(&self) {
+        let is_unlinked = self.stage() != Stage::Follows;
+        if !self.stops.load(Relaxed) {
+            self.was_unlinked.store(is_unlinked, Relaxed);
+        }
+        self.stops.store(true, Relaxed);
         if let Some(link) = &*lock(&self.link) {
             let _ = link.shutdown(Shutdown::Read);
         }

@@ -130,7 +130,8 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| reply.contains("would undo what clients have written"));
-    client.expect(&[("GET own", "\"1\""), ("REPLICAOF NO ONE", "+OK")]);
+    let warning = "+OK, but the link was lost: what the Redis has changed since then is missing";
+    client.expect(&[("GET own", "\"1\""), ("REPLICAOF NO ONE", warning)]);
 }
 
 #[test]

@@ -159,6 +159,18 @@ fn an_import_says_that_the_server_cannot_write() {
 }
 
 #[test]
+fn the_end_of_following_resumes_a_lost_link_first() {
+    let Some(redis) = Redis::start() else { return };
+    let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));
+    let mut client = site.client();
+    source.expect(&[("CONFIG SET repl-diskless-sync-delay 0", "+OK"), ("SET early 1", "+OK")]);
+    client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", redis.port), "+OK")]);
+    client.until("INFO replication", |info| info.contains("master_link_status:up"));
+    source.expect(&[("CLIENT KILL TYPE replica", ":1"), ("SET late 1", "+OK")]);
+    client.expect(&[("REPLICAOF NO ONE", "+OK"), ("EXISTS early late", ":2")]);
+}
+
+#[test]
 fn redis_loads_what_is_saved_while_clients_write() {
     let Some(redis) = Redis::start() else { return };
     let site = Site::start("paris", "");
