@@ -39,7 +39,8 @@ pub(super) struct Stock {
 
 pub(super) fn endpoints() -> [Endpoint; 4] {
     const STOCK: &str = "/v1/stocks/{key}";
-    const TAKE: &str = "Sell pieces. All sites together never sell more than there is.";
+    const TAKE: &str = "Sell pieces. All sites together never sell more than there is. With the header Idempotency-Key, a \
+                        repeated request sells nothing more.";
     [
         Endpoint::new(Method::GET, STOCK, "Read a stock.", read),
         Endpoint::new(Method::POST, "/v1/stocks/{key}/add", "Add pieces.", add),
@@ -59,6 +60,7 @@ async fn read(call: Call, _: Nothing) -> Result<Json<Stock>, Problem> {
 }
 
 async fn add(call: Call, pieces: Pieces) -> Result<Json<Left>, Problem> {
+    call.refuse_id()?;
     change(&call, b"ADD", pieces).await
 }
 
@@ -67,9 +69,10 @@ async fn take(call: Call, pieces: Pieces) -> Result<Json<Left>, Problem> {
 }
 
 async fn change(call: &Call, action: &[u8], pieces: Pieces) -> Result<Json<Left>, Problem> {
-    call.refuse_id()?;
     let count = pieces.count.unwrap_or_else(|| 1.into());
-    let reply = call.run(&[b"QUIPU.STOCK", action, call.key(), count.as_bytes()]).await?;
+    let mut words = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
+    words.extend(call.id.iter().flat_map(|id| [b"ID".as_slice(), id]));
+    let reply = call.run(&words).await?;
     let left = reply.number().ok_or_else(|| {
         let detail = "the sites have not agreed in time, and nothing was sold";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail, "try again")

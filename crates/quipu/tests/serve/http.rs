@@ -147,6 +147,9 @@ fn a_repeated_request_counts_once() {
         assert_eq!(add("POST /v1/counters/n", id, body), result, "{id} {body}");
     }
     assert_eq!(add("POST /v1/hashes/h/f", "a", "").0, 400);
+    site.client().expect(&[("QUIPU.STOCK ADD s 5", ":5")]);
+    assert_eq!([(); 2].map(|()| add("POST /v1/stocks/s/take", "order", "").0), [200, 200]);
+    site.client().expect(&[("QUIPU.STOCK TAKE s 1", ":3")]);
 }
 
 #[test]
