@@ -3,6 +3,7 @@
 //! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know the
 //! cluster's secret without revealing it.
 
+use std::error::Error;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::rustls;
 
 use crate::clock::instant;
 use crate::config::Config;
@@ -150,6 +152,10 @@ async fn greet(
     let binding = way.binding();
     let theirs: ByteBuf =
         receive(&mut reader, STRANGERS_LONGEST).await.map_err(|error| match error.kind() {
+            // The other end checks this site's certificate after the handshake has ended here.
+            _ if error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) => {
+                io::Error::other(format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"))
+            }
             io::ErrorKind::InvalidData => io::Error::other("this is no quipu server"),
             _ => error,
         })?;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use quipu_site::folder;
@@ -21,7 +22,8 @@ pub fn backup(data: &Path, to: &Path, progress: impl FnMut(u64)) -> Result<u64, 
     };
     // Otherwise a wrong name would make an empty backup.
     fs::metadata(data.join("site")).map_err(failed(data))?;
-    fs::create_dir_all(to).map_err(failed(to))?;
+    // It has all content, and the users.
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(to).map_err(failed(to))?;
     if fs::read_dir(to).map_err(failed(to))?.next().is_some() {
         return Err(failed(to)(io::Error::other("the folder is not empty")));
     }
