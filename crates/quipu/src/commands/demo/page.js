@@ -167,6 +167,8 @@ function marks(id, read) {
  */
 function showDecision(state) {
   const about = find("#lock .about p");
+  const holders = new Set(state.sites.filter(({ phase }) => phase === "running").map(({ lock }) => lock?.holder));
+  find("#lock").classList.toggle("differs", holders.size > 1 && state.sites.some(({ group }) => group !== 0));
   const home = state.sites.find(({ phase }) => phase === "running")?.home;
   if (!home) return write(about, "No site runs that could decide who has it.");
   const at = NAMES.indexOf(home);
