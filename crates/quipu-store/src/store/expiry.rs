@@ -56,6 +56,15 @@ impl Store {
         }
     }
 
+    /// Removes a key that has expired, if it has a string. All bits of a string are as old as the last one, so a new bit would bring
+    /// the others back.
+    pub(crate) fn drop_expired_string(&mut self, key: &[u8]) {
+        let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
+        if self.passed(key) > 0 && self.get(key).is_none() && self.object(key).is_some_and(has_string) {
+            self.clear(key);
+        }
+    }
+
     /// Returns the last deadline that may hide older values of a key, or 0. Format 4 removes these values at once.
     pub(super) fn passed(&self, key: &[u8]) -> u64 {
         if self.format < TIMED || !self.keys.has_passed_deadlines() {

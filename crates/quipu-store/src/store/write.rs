@@ -60,6 +60,7 @@ impl Store {
         };
         // Writing a 1 again protects it from a concurrent 0.
         if is_one || changes {
+            self.drop_expired_string(key);
             self.refresh(key);
             self.make(&Change::Bit { key: Bytes::new(key), at, digit });
         }

@@ -56,6 +56,11 @@ fn what_has_expired_at_both_sites_stays_away() {
     check("SADD k x; EXPIRE k 5", &apart("SADD k old", "SADD k new"), "SMEMBERS k", "{new}");
     check("INCR k; EXPIRE k 5", &apart("INCRBY k 50", "INCR k"), "GET k", "1");
     check("HSET k f 1; EXPIRE k 5", &apart("HINCRBY k f 50", "HINCRBY k f 2"), "HGETALL k", "{2 f}");
+    for before in ["SETBIT k 1 1; EXPIRE k 5", "SET k x EX 5", "SET k x EX 5; SETBIT k 20 1"] {
+        check(before, &apart("", "SETBIT k 3 1"), "BITCOUNT k", "1");
+        check(before, &apart("", "SETBIT k 3 1"), "TTL k", "-1");
+        check(before, &[(1, 9, "SETBIT k 6 1"), (0, 10, "SETBIT k 3 1")], "BITCOUNT k", "2");
+    }
     check("PFADD k x; EXPIRE k 5", &apart("PFADD k a b c", "PFADD k new"), "PFCOUNT k", "1");
     check("SET k x; EXPIRE k 5", &apart("SET k old KEEPTTL", "SADD k new"), "SMEMBERS k", "{new}");
     check(
