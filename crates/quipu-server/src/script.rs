@@ -128,7 +128,7 @@ impl Caller for Client<'_> {
         if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), words)) {
             return out.error(IN_SCRIPT);
         }
-        if let Some(problem) = server.refusal(command.writes, command.grows) {
+        if let Some(problem) = server.refusal(command.writes, command.call_grows(words)) {
             return out.error(&problem);
         }
         server.note_reads(self.id, self.database, command, words);

@@ -228,6 +228,9 @@ impl Session {
                 Some(_) if command.only_asks(words) || server.site.only_reads() && command.is_script() => {
                     server.refusal(false, false).map_or(Ok(()), Err)
                 }
+                Some(_) if !command.call_grows(words) => {
+                    server.refusal(command.writes, false).map_or(Ok(()), Err)
+                }
                 refusal => refusal.map_or(Ok(()), Err),
             },
             Known::Server(_) if command.is(commands::READY) => {

@@ -181,7 +181,7 @@ impl Caller for Client<'_> {
     }
 
     fn call(&mut self, command: &'static Command, words: &[&[u8]], out: &mut dyn Output) {
-        if self.site.refusal(command.grows).is_some() {
+        if self.site.refusal(command.call_grows(words)).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Some(problem) = self.refusal(words) {

@@ -190,8 +190,9 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         return session.out.error("ERR EXEC without MULTI");
     };
     let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
-    let commands = || queue.iter().filter_map(|(command, _)| command.of_store());
-    let (writes, grows) = (commands().any(|command| command.writes), commands().any(|command| command.grows));
+    let calls = || queue.iter().filter_map(|(command, words)| Some((command.of_store()?, words)));
+    let writes = calls().any(|(command, _)| command.writes);
+    let grows = calls().any(|(command, words)| command.call_grows(words));
     // A server that only reads has refused all commands that write, except scripts, which may only read.
     let writes = writes && !server.site.only_reads();
     if session.transaction.is_broken {

@@ -14,6 +14,13 @@ impl Command {
         is_list || matches!(self.name, "quipu.stock" | "quipu.window") && words.get(1).is_some_and(is_asked)
     }
 
+    /// Returns true if a call can need more memory. Some of a command that [grows](Self::grows) only free it.
+    #[inline]
+    pub fn call_grows(&self, words: &[impl AsRef<[u8]>]) -> bool {
+        let frees = |action: &[u8]| is(action, "destroy") || is(action, "delconsumer");
+        self.grows && !(self.name == "xgroup" && words.get(1).is_some_and(|action| frees(action.as_ref())))
+    }
+
     /// Returns the number of pieces that a call takes from a stock. Calls of other commands take none.
     pub fn pieces(&self, arguments: &[&[u8]]) -> Option<i64> {
         match arguments {

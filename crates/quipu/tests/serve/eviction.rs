@@ -59,6 +59,15 @@ fn an_eviction_removes_the_key_at_all_sites() {
 }
 
 #[test]
+fn consumer_groups_can_be_removed_while_memory_is_full() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[("XGROUP CREATE s g 0 MKSTREAM", "+OK"), ("CONFIG SET maxmemory 1", "+OK")]);
+    client.until("XGROUP CREATECONSUMER s g ann", |reply| reply.starts_with("-OOM"));
+    client.expect(&[("XGROUP DELCONSUMER s g ann", ":0"), ("XGROUP DESTROY s g", ":1")]);
+}
+
+#[test]
 fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let site = Site::start("paris", "");
     let mut client = site.client();
