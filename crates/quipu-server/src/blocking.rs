@@ -35,6 +35,9 @@ impl Session {
             watched: None,
             user: server.limited_user(&self.client),
         };
+        if command.pieces(&words[1..]).is_none() {
+            command.sources(&words[1..]).for_each(|at| server.queues.note(self.database, words[at + 1]));
+        }
         let result = server.site.wait(task.clone(), now());
         if let Some(before) = before {
             server.report(before);

@@ -49,6 +49,7 @@ const USUAL: &[(&str, Section)] = &[
     ("Replication", replication),
     ("CPU", processor),
     ("Cluster", cluster),
+    ("Queues", Server::write_queues),
     ("Errorstats", |server, text| server.usage.write_errors(text)),
     ("Keyspace", keyspace),
 ];

@@ -20,6 +20,7 @@ use crate::journal::Session;
 use crate::log::FileLog;
 use crate::moving::Saves;
 use crate::outgoing::Held;
+use crate::queues::Queues;
 use crate::reports::Reports;
 use crate::server::{Client, Link, Server};
 
@@ -63,6 +64,7 @@ pub(crate) struct Shard {
     /// The ends of requests for which clients wait.
     pub(crate) answers: BTreeMap<u64, Outcome>,
     pub(crate) saves: Saves,
+    pub(crate) queues: Queues,
     /// The clients that wait for elements, and what they have called, by request.
     pub(crate) blocked: BTreeMap<u64, (Rc<Client>, Task)>,
 }
@@ -102,6 +104,7 @@ impl Shard {
             held: Vec::new(),
             answers: BTreeMap::new(),
             saves: Saves::default(),
+            queues: Queues::default(),
             blocked: BTreeMap::new(),
         }
     }

@@ -58,6 +58,12 @@ impl Task {
         command.waits(&self.arguments()).then_some(command)
     }
 
+    /// Returns the keys for whose elements the task waits.
+    pub fn sources(&self) -> Vec<&[u8]> {
+        let (command, words) = (self.waits(), self.arguments());
+        command.map(|command| command.sources(&words).map(|at| words[at]).collect()).unwrap_or_default()
+    }
+
     /// Returns true if the task is a command that waits at the site of its client.
     pub(crate) fn waits_everywhere(&self) -> bool {
         self.can_wait().is_some_and(|command| !command.has_home())

@@ -51,6 +51,10 @@ pub(super) fn time(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 /// `INFO [section ...]`.
 pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) {
     server.find_upstream();
+    // The store belongs to a script until it ends.
+    if !server.has_script() {
+        server.measure_queues();
+    }
     let text = info::text(server, sections);
     session.out.text(text.as_bytes());
 }

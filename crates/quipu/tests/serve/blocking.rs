@@ -142,3 +142,15 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     taken.sort_unstable();
     assert_eq!(taken, ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]);
 }
+
+#[test]
+fn info_shows_each_queue_with_its_home_and_length() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let (mut client, mut waiting) = (tokyo.client(), tokyo.client());
+    client.expect(&[("RPUSH jobs a b c", ":3"), ("BLPOP jobs 0", "*[\"jobs\" \"a\"]")]);
+    waiting.send(b"BZPOPMIN a,b 0\r\n");
+    let lines = "queue0:home=paris,db=0,key=jobs,length=2,waiting_clients=0\\r\\n\
+                 queue1:home=paris,db=0,key=a%2Cb,length=0,waiting_clients=1\\r\\n";
+    client.until("INFO queues", |info| info.contains(lines));
+}

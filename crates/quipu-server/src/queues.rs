@@ -1,0 +1,78 @@
+//! The queues that `INFO` shows: keys on which clients of this site have called a command that waits for an element.
+
+use std::collections::VecDeque;
+use std::fmt::{self, Write as _};
+
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+use quipu_store::{Replies, Reply};
+
+use crate::server::Server;
+
+/// Most queues that are shown. The one that was used first makes room.
+const MOST: usize = 100;
+
+/// Longest key that is shown, in bytes.
+const LONGEST: usize = 256;
+
+/// Characters with a meaning in the lines of `INFO`.
+const SPECIAL: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
+
+/// The queues of a shard.
+#[derive(Default)]
+pub(crate) struct Queues(VecDeque<Queue>);
+
+struct Queue {
+    database: usize,
+    key: Vec<u8>,
+    /// The number of elements at the latest [`Server::measure_queues`].
+    length: i64,
+}
+
+impl Queues {
+    /// Notes a key that a client takes elements from.
+    pub(crate) fn note(&mut self, database: usize, key: &[u8]) {
+        if key.len() > LONGEST || self.0.iter().any(|queue| queue.key == key && queue.database == database) {
+            return;
+        }
+        if self.0.len() == MOST {
+            self.0.pop_front();
+        }
+        self.0.push_back(Queue { database, key: key.to_vec(), length: 0 });
+    }
+}
+
+impl Server {
+    /// Counts the elements of all queues.
+    pub(crate) fn measure_queues(&mut self) {
+        for shard in self.shards_mut() {
+            let store = &mut shard.site.store;
+            for queue in &mut shard.queues.0 {
+                let mut replies = Replies::default();
+                if store.select(queue.database).is_ok() {
+                    // Those for other types fail.
+                    for command in ["LLEN", "ZCARD", "XLEN"] {
+                        store.execute(&[command.as_bytes(), &queue.key], &mut replies);
+                    }
+                }
+                store.select_all();
+                let length = |reply| if let Reply::Integer(length) = reply { length } else { 0 };
+                queue.length = replies.take().into_iter().map(length).sum();
+            }
+        }
+    }
+
+    /// Writes a line for each queue: its home, its length, and the clients of this site that wait for it.
+    pub(crate) fn write_queues(&self, text: &mut String) -> fmt::Result {
+        let all = self.shards().flat_map(|shard| shard.queues.0.iter().map(move |queue| (shard, queue)));
+        for (number, (shard, Queue { database, key, length })) in all.enumerate() {
+            let home = shard.site.store.home_of(key).map_or("", |(_, home)| &home.site);
+            let waiting = shard.blocked.values().filter(|(_, task)| {
+                task.database == *database && task.sources().iter().any(|source| source == key)
+            });
+            let [home, name] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
+            write!(text, "queue{number}:home={home},db={database},key={name},length={length},")?;
+            write!(text, "waiting_clients={}\r\n", waiting.count())?;
+        }
+        Ok(())
+    }
+}
