@@ -249,7 +249,10 @@ pub(crate) async fn turn(
 fn answer(server: &mut Server, session: &mut Session, goal: &Goal, block: Block) -> Option<File> {
     let start = session.out.bytes.len();
     if block == Block::Failed && !goal.has_reply(server) {
-        session.out.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+        // The key's range can have moved to another server.
+        let key = session.asked.as_ref().map(|(_, task)| &task.key[..]);
+        let moved = server.misplaced_keys(&session.client, key);
+        session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
     } else {
         goal.answer(server, &mut session.out);
     }

@@ -171,6 +171,28 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
     Err(Error(format!("a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}")))
 }
 
+/// Refuses to begin a stream beside those of another number of ranges. This server would serve other content than its cluster.
+async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Range>) -> Result<(), Error> {
+    if context.get_stream(own).await.is_ok() {
+        return Ok(());
+    }
+    let count = |stream: &str| {
+        let numbers = stream.strip_prefix(name)?.strip_prefix('-')?.strip_suffix("-0")?;
+        let (count, number) = numbers.split_once('-')?;
+        number.parse::<u16>().and(count.parse::<u16>()).ok()
+    };
+    // A user of NATS may not be allowed to list them.
+    let mut streams = context.stream_names();
+    while let Some(Ok(stream)) = streams.next().await {
+        if let Some(count) = count(&stream).filter(|count| range.is_none_or(|range| range.count != *count)) {
+            return Err(Error(format!(
+                "the log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
+            )));
+        }
+    }
+    Ok(())
+}
+
 impl Engine {
     /// Connects to the log of a range, or to that of all keys.
     pub(super) async fn connect(
@@ -195,6 +217,7 @@ impl Engine {
                 options.credentials_file(path).await.map_err(|error| Error(format!("{problem}: {error}")))?;
         }
         let (mut name, servers) = parts(&log.address);
+        let family = name.clone();
         let directory = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
@@ -215,6 +238,7 @@ impl Engine {
         }
         let context = ContextBuilder::new().timeout(PATIENCE).ack_timeout(PATIENCE).build(client.clone());
         let (stream, about) = (format!("{name}-0"), client.server_info());
+        check_ranges(&context, &family, &stream, range).await?;
         let config = stream::Config {
             name: stream.clone(),
             subjects: vec![format!("{name}.0.*")],

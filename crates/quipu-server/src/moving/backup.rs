@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use quipu_site::folder;
+use quipu_site::folder::{self, Files};
 
 use crate::StartError;
 use crate::files::Folder;
@@ -15,17 +15,39 @@ use crate::files::Folder;
 ///
 /// # Errors
 /// [`StartError`] if a folder cannot be used.
-pub fn backup(data: &Path, to: &Path, progress: impl FnMut(u64)) -> Result<u64, StartError> {
+pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u64, StartError> {
     let failed = |path: &Path| {
         let path = path.to_path_buf();
         move |error: io::Error| StartError::Data { path, error }
     };
-    // Otherwise a wrong name would make an empty backup.
-    fs::metadata(data.join("site")).map_err(failed(data))?;
+    let names = Folder(data.to_path_buf()).list().map_err(failed(data))?;
+    let files = |begin| names.iter().filter(move |name| name.starts_with(begin));
+    let is_divided = files("range-").next().is_some();
+    if !is_divided && !data.join("site").exists() {
+        return Err(failed(data)(io::Error::other("this is no data folder of `quipu serve`")));
+    }
     // It has all content, and the users.
     fs::DirBuilder::new().recursive(true).mode(0o700).create(to).map_err(failed(to))?;
     if fs::read_dir(to).map_err(failed(to))?.next().is_some() {
         return Err(failed(to)(io::Error::other("the folder is not empty")));
     }
-    folder::backup(&Folder(data.to_path_buf()), &Folder(to.to_path_buf()), progress).map_err(failed(to))
+    if !is_divided {
+        return folder::backup(&Folder(data.to_path_buf()), &Folder(to.to_path_buf()), progress)
+            .map_err(failed(to));
+    }
+    let mut size = 0;
+    for range in files("range-") {
+        let progress = |bytes| progress(size + bytes);
+        size += backup_range(&data.join(range), &to.join(range), progress).map_err(failed(to))?;
+    }
+    for held in files("held-") {
+        fs::copy(data.join(held), to.join(held)).map_err(failed(to))?;
+    }
+    Folder(to.to_path_buf()).sync().map_err(failed(to))?;
+    Ok(size)
+}
+
+fn backup_range(from: &Path, to: &Path, progress: impl FnMut(u64)) -> io::Result<u64> {
+    fs::create_dir(to)?;
+    folder::backup(&Folder(from.to_path_buf()), &Folder(to.to_path_buf()), progress)
 }

@@ -56,7 +56,7 @@ impl Session {
             ),
             _ => {
                 let Some((_, join)) = COMMANDS.iter().find(|(known, _)| *known == name) else { return false };
-                if decides(name) && server.shards().any(|shard| !shard.decides_about_all()) {
+                if decides(name, words) && server.shards().any(|shard| !shard.decides_about_all()) {
                     self.out.error("ERR another site is the home of a range of keys: call the command there");
                     return true;
                 }
@@ -126,8 +126,9 @@ impl Session {
 }
 
 /// Returns true for commands that the home of all keys runs.
-fn decides(name: &str) -> bool {
-    name.starts_with("function|") || name == "quipu.home"
+fn decides(name: &str, words: &[&[u8]]) -> bool {
+    // The list of homes has fewer words, and a move by force more.
+    name.starts_with("function|") || name == "quipu.home" && words.len() == 3
 }
 
 /// Makes one reply of several.

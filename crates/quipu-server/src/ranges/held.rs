@@ -43,7 +43,7 @@ impl Holding {
     }
 
     fn given(&self) -> String {
-        self.processes.iter().map(|ranges| listed(ranges)).collect::<Vec<_>>().join(" ")
+        self.processes.iter().map(listed).collect::<Vec<_>>().join(" ")
     }
 }
 

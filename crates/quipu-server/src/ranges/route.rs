@@ -93,7 +93,9 @@ impl Server {
 
     /// Returns the error for a command with keys of another server, or of several slots.
     pub(crate) fn misplaced(&self, client: &Client, command: Known, words: &[&[u8]]) -> Option<String> {
-        self.misplaced_keys(client, command.keys(words))
+        // Its argument is a prefix of keys in all ranges.
+        let keys = if command.name() == "quipu.home" { Vec::new() } else { command.keys(words) };
+        self.misplaced_keys(client, keys)
     }
 
     /// Returns the error for keys that do not belong together, or not to this server.

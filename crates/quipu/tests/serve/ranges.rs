@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 
 use crate::client::Client;
 use crate::nats::Nats;
-use crate::{Folder, program, wait_for};
+use crate::{Folder, Site, program, wait_for};
 
 /// Keys of the ranges 0, 1 and 2 of 3.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -248,7 +248,11 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
     let mut machines = [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
     assert_eq!(call(ann, "INCR foo"), ":1");
+    let mut waiting = Client::connect(ann);
+    waiting.send(b"BLPOP {foo}jobs 0\r\n");
+    Client::connect(ann).until("INFO clients", |info| info.contains("blocked_clients:1"));
     move_range(2, ann, bob).unwrap();
+    assert_eq!(waiting.reply(), format!("-MOVED 12182 127.0.0.1:{bob}"));
     wait_for("the end", || (!machines[0].folder.0.join("data/range-2-of-3").exists()).then_some(()));
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
@@ -257,6 +261,54 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
     assert_eq!(call(ann, "INCR foo"), ":2");
     // Each range has a stream of its own, so that no reader needs a filter.
     assert!((0..3).all(|range| nats.messages(&format!("shop-3-{range}-0")).exists()));
+}
+
+#[test]
+fn a_server_with_another_number_of_ranges_serves_nothing() {
+    let Some(nats) = Nats::start() else { return };
+    let ann = Machine::holding(&nats, "ann", "0-2");
+    assert_eq!(call(ann.port, "INCR foo"), ":1");
+    for flags in ["", "--ranges 4", "--read-only"] {
+        let site = Site::start("bob", &format!("{} {flags}", nats.option()));
+        wait_for("the reason", || site.log.lock().unwrap().contains("the log has 3 ranges").then_some(()));
+        assert!(site.client().call("GET foo").starts_with("-LOADING"), "{flags}");
+    }
+}
+
+#[test]
+fn the_home_of_ranges_whose_server_is_lost_moves_by_force() {
+    let Some(nats) = Nats::start() else { return };
+    let mut ann = Machine::holding(&nats, "ann", "1-2");
+    for key in &KEYS[1..] {
+        assert_eq!(call(ann.port, &format!("SET {key} ann NX")), "+OK");
+    }
+    let bob = Machine::holding(&nats, "bob", "1-2");
+    let mut client = bob.client(0);
+    for key in &KEYS[1..] {
+        client.until(&format!("GET {key}"), |reply| reply == "\"ann\"");
+    }
+    ann.child.kill().unwrap();
+    client.until("QUIPU.HOME * bob FORCE", |reply| reply == "+OK");
+    for key in &KEYS[1..] {
+        client.until(&format!("SET {{{key}}}lock bob NX"), |reply| reply == "+OK");
+    }
+}
+
+#[test]
+fn a_backup_has_all_ranges() {
+    let mut machine = Machine::start("--ranges 3");
+    for key in KEYS {
+        assert_eq!(call(machine.port, &format!("INCR {key}")), ":1");
+    }
+    let mut backup = Command::new(program());
+    let backup =
+        backup.args(["backup", "saved", "--data", "data"]).current_dir(&machine.folder.0).output().unwrap();
+    assert!(backup.status.success(), "{backup:?}");
+    machine.stop();
+    std::fs::remove_dir_all(machine.folder.0.join("data")).unwrap();
+    std::fs::rename(machine.folder.0.join("saved"), machine.folder.0.join("data")).unwrap();
+    machine.restart();
+    assert_eq!(machine.client(0).call("DBSIZE"), ":3");
 }
 
 #[test]
