@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::Opened;
-use quipu_site::folder::{self, Found, Repaired, Writer, open, read_name, write_name};
+use quipu_site::folder::{self, Files, Found, OpenError, Repaired, Writer, open, read_name, write_name};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::StartError;
@@ -51,6 +51,9 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
     let (site, former) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), life);
     let unreadable = |error| StartError::Folder { path: dir.to_path_buf(), error };
+    if has_lost_everything(&files).map_err(failed(dir))? {
+        return Err(unreadable(OpenError::Missing("folder".to_owned())));
+    }
     let Found { mut content, tail, lacks_copy, mut notes } = open(&files, me, life).map_err(unreadable)?;
     if lacks_copy && config.peers.is_empty() {
         return Err(StartError::LacksCopy(dir.to_path_buf()));
@@ -61,12 +64,6 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
     if me.node.as_str() != site {
         notes.push(format!("{site} is a long name: lists of sites show it as {}", me.node));
     }
-    match folder::identify(&files, content.store.folder(), config.has_moved) {
-        Ok(numbers) => content.store.set_folders(numbers),
-        // Without a number the site adds to no stock.
-        Err(error) if is_full(&error) => content.store.set_folders(Vec::new()),
-        Err(error) => return Err(failed(dir)(error)),
-    }
     let copy = tail.copy;
     let mut writer = Writer::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
@@ -75,10 +72,23 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
         Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
         written => written.err(),
     };
+    match folder::identify(&files, content.store.folder(), config.has_moved) {
+        Ok(numbers) => content.store.set_folders(numbers),
+        // Without a number the site adds to no stock.
+        Err(error) if is_full(&error) => content.store.set_folders(Vec::new()),
+        Err(error) => return Err(failed(dir)(error)),
+    }
     let end = writer.end();
     let disk = Disk::start(writer, copy, config.fsync, problem.as_ref());
     let log = FileLog::new(files, end, disk);
     Ok(Recovered { folder: content, log, site, former, lock, has_open_metrics, notes })
+}
+
+/// Returns true if all content is gone together with the list that names it. A folder gets its number after the first file of its log.
+fn has_lost_everything(folder: &Folder) -> io::Result<bool> {
+    let names = folder.list()?;
+    let has = |begin| names.iter().any(|name| name.starts_with(begin));
+    Ok(has("identity") && !["folder", "log-", "copy-"].into_iter().any(has))
 }
 
 /// Returns true if the release with format 4 has begun the folder. It writes a name, and no list of files.

@@ -182,6 +182,18 @@ fn a_repair_reports_that_the_newest_file_was_emptied() {
 }
 
 #[test]
+fn a_folder_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
+    let mut site = Site::start("paris", "");
+    site.client().expect(&[("SET k v", "+OK")]);
+    site.stop();
+    for name in site.files().filter(|name| name == "folder" || name.starts_with("log-")) {
+        fs::remove_file(site.folder.0.join("data").join(name)).unwrap();
+    }
+    let problem = refusal(&site.folder, "--data data");
+    assert!(problem.contains("`folder` is missing"), "{problem}");
+}
+
+#[test]
 fn a_folder_without_its_name_asks_for_it() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
