@@ -9,7 +9,7 @@ use async_nats::jetstream::context::PublishErrorKind;
 use async_nats::jetstream::object_store::{self, Object, ObjectStore};
 use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, Stream};
 use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
-use async_nats::{Client, ConnectOptions, Event, ServerAddr, ToServerAddrs};
+use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
 use futures_util::{FutureExt, StreamExt};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
@@ -171,6 +171,21 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
     Err(Error(format!("a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}")))
 }
 
+/// Creates the stream of a log, unless it is there. Returns the number of its replicas.
+async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, Error> {
+    let config = stream::Config {
+        name: stream.to_owned(),
+        subjects: vec![format!("{name}.0.*")],
+        max_message_size: -1,
+        num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
+        ..stream::Config::default()
+    };
+    let found =
+        context.get_or_create_stream(config).await.map_err(failed("NATS has no stream for the log"))?;
+    let replicas = found.cached_info().config.num_replicas;
+    check_replicas(&about.version, replicas).map(|()| replicas)
+}
+
 /// Refuses to begin a stream beside those of another number of ranges. This server would serve other content than its cluster.
 async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Range>) -> Result<(), Error> {
     if context.get_stream(own).await.is_ok() {
@@ -237,19 +252,9 @@ impl Engine {
             )));
         }
         let context = ContextBuilder::new().timeout(PATIENCE).ack_timeout(PATIENCE).build(client.clone());
-        let (stream, about) = (format!("{name}-0"), client.server_info());
+        let stream = format!("{name}-0");
         check_ranges(&context, &family, &stream, range).await?;
-        let config = stream::Config {
-            name: stream.clone(),
-            subjects: vec![format!("{name}.0.*")],
-            max_message_size: -1,
-            num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
-            ..stream::Config::default()
-        };
-        let found =
-            context.get_or_create_stream(config).await.map_err(failed("NATS has no stream for the log"))?;
-        let replicas = found.cached_info().config.num_replicas;
-        check_replicas(&about.version, replicas)?;
+        let replicas = create(&context, &name, &stream, &client.server_info()).await?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
