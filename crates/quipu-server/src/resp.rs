@@ -60,14 +60,19 @@ pub(crate) fn parse_similar<'a>(
     // Often only the last word differs.
     let last = place(words.last()?);
     let only_last_differs = next[..last] == previous[..last];
-    let (mut similar, mut at) = (Words::from_slice(words), 0);
-    for word in &mut similar {
+    let mut similar = match words.len() {
+        // This needs no call that copies.
+        few @ ..=4 => Words::from_buf_and_len([&[]; 4], few),
+        _ => words.clone(),
+    };
+    let mut at = 0;
+    for (new, word) in similar.iter_mut().zip(words) {
         let begin = place(word);
         if !only_last_differs && next[at..begin] != previous[at..begin] {
             return None;
         }
         at = begin + word.len();
-        *word = &next[begin..at];
+        *new = &next[begin..at];
     }
     Some(similar)
 }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use quipu_crdt::NodeName;
 use quipu_site::{CopyStep, Effect, Input, Log, READERS, Reason, Refusal, Site};
-use quipu_store::RESERVED;
+use quipu_store::{Command, RESERVED};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{Sender, UnboundedSender};
 
@@ -333,7 +333,8 @@ impl Server {
 
     /// Returns the reason for which commands on keys are currently refused: all of them, those that write, or those that
     /// grow the content.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     pub(crate) fn refusal(&self, writes: bool, grows: bool) -> Option<String> {
         let refusal = self.site.refusal(grows);
         let refuses_writes =
@@ -342,6 +343,14 @@ impl Server {
             return None;
         }
         self.explain(refusal)
+    }
+
+    /// Does the same for a call, which may do less than others of its command.
+    #[cold]
+    pub(crate) fn refusal_of_call(&self, command: &Command, words: &[&[u8]]) -> Option<String> {
+        // A script fails at its first write.
+        let only_asks = command.only_asks(words) || self.site.only_reads() && command.is_script();
+        self.refusal(command.writes && !only_asks, command.call_grows(words) && !only_asks)
     }
 
     #[cold]

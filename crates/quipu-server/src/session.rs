@@ -114,6 +114,8 @@ impl Session {
     }
 
     /// Executes a command and writes its reply.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     pub(crate) fn execute(&mut self, server: &mut Server, words: &[&[u8]]) -> After {
         if words.is_empty() {
             return After::Go;
@@ -158,10 +160,12 @@ impl Session {
         } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
             self.run(server, command, words);
         }
-        std::mem::take(&mut self.after)
+        if matches!(self.after, After::Go) { After::Go } else { std::mem::take(&mut self.after) }
     }
 
     /// Returns the command that a line of words calls. Most clients repeat the same command many times.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     fn find(&mut self, words: &[&[u8]]) -> Option<Known> {
         if let Some(last) = self.last
             && self.spelling == words[0]
@@ -178,6 +182,7 @@ impl Session {
     }
 
     /// Replies with an error, which also ends the transaction or makes it fail.
+    #[cold]
     fn refuse(&mut self, server: &mut Server, command: Known, problem: &str) {
         server.usage.refuse(command);
         if command.name() == "exec" {
@@ -191,6 +196,8 @@ impl Session {
     }
 
     /// Makes the checks that all commands have in common, and returns the error of the first that fails.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     fn check(&self, server: &Server, command: Known, words: &[&[u8]]) -> Result<(), String> {
         let name = command.name();
         if let Some(word) = command.unknown_subcommand(words) {
@@ -224,14 +231,8 @@ impl Session {
         }
         match command {
             Known::Store(command) => match server.refusal(command.writes, command.grows) {
-                // A script fails at its first write.
-                Some(_) if command.only_asks(words) || server.site.only_reads() && command.is_script() => {
-                    server.refusal(false, false).map_or(Ok(()), Err)
-                }
-                Some(_) if !command.call_grows(words) => {
-                    server.refusal(command.writes, false).map_or(Ok(()), Err)
-                }
-                refusal => refusal.map_or(Ok(()), Err),
+                None => Ok(()),
+                Some(_) => server.refusal_of_call(command, words).map_or(Ok(()), Err),
             },
             Known::Server(_) if command.is(commands::READY) => {
                 server.refusal(false, false).map_or(Ok(()), Err)
@@ -241,6 +242,8 @@ impl Session {
     }
 
     /// Executes a command that was checked, in the entered shard.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     pub(crate) fn run(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
         let start = self.out.bytes.len();
         let is_timed = server.usage.count(command) || server.slow.measures(command) || server.latency.is_on();
@@ -274,7 +277,9 @@ impl Session {
                 if let Err(problem) = server.site.store.select(self.database) {
                     return self.out.error(problem);
                 }
-                server.site.store.count_lookups(known, &words[1..]);
+                if !known.writes {
+                    server.site.store.count_lookups(known, &words[1..]);
+                }
                 let before = server.before(known, words);
                 server.site.store.run(known, &words[1..], &mut self.out);
                 server.site.store.select_all();
@@ -293,6 +298,7 @@ impl Session {
     }
 
     /// Executes a command for those who measure it, or follow keys or commands.
+    #[inline(never)]
     fn run_observed(&mut self, server: &mut Server, command: Known, words: &[&[u8]], is_timed: bool) {
         let begin = is_timed.then(clock::instant);
         if server.tracking.is_on()
@@ -323,7 +329,8 @@ impl Session {
     }
 
     /// Notes that the client waits for the next frame, which will have its changes.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
     pub(crate) fn note_write(&mut self, server: &Server) {
         if let Some(following) = &server.following {
             following.progress.note_write(&self.client.address);

@@ -104,6 +104,7 @@ fn read_ahead<'a>(
 }
 
 /// Executes a line of text, or stops at input that is no complete command. Returns the length of what was executed.
+#[inline(never)]
 fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
@@ -121,9 +122,12 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
     }
 }
 
-#[inline]
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
 fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> Result<(), Stop> {
-    session.deliver_waiting();
+    if session.client.waiting.get() > 0 {
+        session.deliver_waiting();
+    }
     if server.is_divided() {
         session.choose_shard(server, words);
     }

@@ -184,12 +184,15 @@ impl Keyspace {
     pub(crate) fn find_cells<'a>(&mut self, words: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
         self.table.find_all(words.clone().map(|[key, _]| key), &mut self.ahead);
         if self.ahead.len() > 1 {
-            let content = |(cell, [_, name]): (&u32, [&'a [u8]; 2])| match self.table.at(*cell)?.1 {
-                // It is in the table, which has been read.
-                Short::Here(_) => None,
-                short @ Short::Elsewhere(..) => Some((self.contents.get(short)?, name)),
-            };
-            let contents: SmallVec<[_; 32]> = self.ahead.iter().zip(words).filter_map(content).collect();
+            let mut contents = SmallVec::<[_; 32]>::new();
+            for (cell, [_, name]) in self.ahead.iter().zip(words) {
+                // Other content is in the table, which has been read.
+                if let Some((_, short @ Short::Elsewhere(..))) = self.table.at(*cell)
+                    && let Some(content) = self.contents.get(short)
+                {
+                    contents.push((content, name));
+                }
+            }
             // The short loop lets the processor read all of them at the same time.
             let touched = contents.iter().map(|(content, name)| content.touch(name));
             black_box(touched.fold(0, |all, one| all ^ one));

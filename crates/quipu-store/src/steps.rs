@@ -38,11 +38,9 @@ impl Run {
     pub(crate) fn push(&mut self, key: &[u8], total: i64, before: i64) {
         let common = common(&self.previous, key);
         let rest = &key[common..];
-        write(&mut self.bytes, common as u64);
-        write(&mut self.bytes, rest.len() as u64);
+        write_two(&mut self.bytes, [common as u64, rest.len() as u64]);
         self.bytes.extend_from_slice(rest);
-        write(&mut self.bytes, folded(total));
-        write(&mut self.bytes, folded(total.wrapping_sub(before)));
+        write_two(&mut self.bytes, [folded(total), folded(total.wrapping_sub(before))]);
         self.previous.truncate(common);
         self.previous.extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
         self.count += 1;
@@ -139,9 +137,26 @@ impl<'a> Steps<'a> {
 
 /// Returns the length of the common beginning.
 fn common(one: &[u8], other: &[u8]) -> usize {
-    let words = one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0);
-    let same = 8 * words.take_while(|(one, other)| one == other).count();
+    let mut same = 0;
+    for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
+        let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        if difference != 0 {
+            return same + difference.trailing_zeros() as usize / 8;
+        }
+        same += 8;
+    }
     same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
+}
+
+/// Appends two numbers, which usually take a byte each.
+#[inline]
+fn write_two(bytes: &mut Vec<u8>, [one, other]: [u64; 2]) {
+    if (one | other) < 128 {
+        bytes.extend_from_slice(&[(one & 127) as u8, (other & 127) as u8]);
+    } else {
+        write(bytes, one);
+        write(bytes, other);
+    }
 }
 
 /// Appends a number.
