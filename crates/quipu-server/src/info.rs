@@ -10,6 +10,7 @@ use crate::clock::steady;
 use crate::commands::redirect;
 use crate::footprint::{Footprint, of_machine};
 use crate::moving::Following;
+use crate::ranges::listed;
 use crate::resp::Writer;
 use crate::server::{Block, Client, ClientState, Server};
 use crate::stats::Stats;
@@ -285,7 +286,10 @@ pub(crate) fn processor_time(of: &str) -> [f64; 2] {
 
 /// Says whether keys are spread over servers, which is what Redis calls a cluster.
 fn cluster(server: &Server, text: &mut String) -> std::fmt::Result {
-    write!(text, "cluster_enabled:{}\r\n", u8::from(server.ranges.is_some()))
+    if server.ranges.is_none() {
+        return text.write_str("cluster_enabled:0\r\n");
+    }
+    write!(text, "cluster_enabled:1\r\nranges_held:{}\r\n", listed(&server.held()))
 }
 
 fn mode(server: &Server) -> &'static str {

@@ -75,8 +75,8 @@ pub(crate) struct Progress {
     /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
     is_leaving: AtomicBool,
     stops: AtomicBool,
-    /// True if there was no link at that time.
-    was_unlinked: AtomicBool,
+    /// True if there was no link at that time, or the Redis has not told where its changes end.
+    is_unsure: AtomicBool,
     /// True if the copy is complete.
     is_whole: AtomicBool,
     /// True if clients have written here since the copy began, or another site has changed something.
@@ -124,8 +124,9 @@ impl Following {
             return progress.stop();
         }
         spawn(move || {
-            if let Some(end) = source.end() {
-                progress.wait_for(end);
+            match source.end() {
+                Some(end) => progress.wait_for(end),
+                None => progress.is_unsure.store(true, Relaxed),
             }
             progress.stop();
         });
@@ -209,8 +210,8 @@ impl Progress {
             format!("OK, but the copy is incomplete: {keys} keys have arrived, and FLUSHALL removes them")
         } else if missing > 0 {
             format!("OK, but the link was lost before the last {missing} bytes of changes")
-        } else if self.was_unlinked.load(Relaxed) && self.is_whole.load(Relaxed) {
-            "OK, but the link was lost: what the Redis has changed since then is missing".to_owned()
+        } else if self.is_unsure.load(Relaxed) && self.is_whole.load(Relaxed) {
+            "OK, but the Redis has not confirmed the end: its last changes may be missing".to_owned()
         } else {
             "OK".to_owned()
         }
@@ -233,9 +234,8 @@ impl Progress {
 
     /// Ends the connection to the Redis. The thread reads what has arrived, and then its end.
     fn stop(&self) {
-        let is_unlinked = self.stage() != Stage::Follows;
-        if !self.stops.load(Relaxed) {
-            self.was_unlinked.store(is_unlinked, Relaxed);
+        if !self.stops.load(Relaxed) && self.stage() != Stage::Follows {
+            self.is_unsure.store(true, Relaxed);
         }
         self.stops.store(true, Relaxed);
         if let Some(link) = &*lock(&self.link) {

@@ -175,6 +175,13 @@ impl MoveCommand {
             line.tell(|| format!("{} receives range {range}", self.to));
             sleep(LOOK);
         }
+        while from.still_has(&range)? {
+            if begin.elapsed() > PATIENCE {
+                return Err(Exit::crash(format!("{} has not given up range {range}", from.server.server)));
+            }
+            line.tell(|| format!("{} hands over range {range}", from.server.server));
+            sleep(LOOK);
+        }
         line.finish();
         say(format!("{} holds range {range}", self.to));
         Ok(ExitCode::SUCCESS)
@@ -182,10 +189,17 @@ impl MoveCommand {
 }
 
 impl Access {
-    /// Returns the numbers of the ranges that a server holds.
+    /// Returns the numbers of the ranges that a server should hold.
     fn held(&self) -> Result<Vec<String>, Exit> {
         let setting = self.ask(&["CONFIG", "GET", "hold"])?.pop().unwrap_or_default();
         Ok(setting.split(',').map(str::to_owned).collect())
+    }
+
+    /// Returns true while a server has the content of a range, even if it no longer should.
+    fn still_has(&self, range: &str) -> Result<bool, Exit> {
+        let info = self.ask(&["INFO", "cluster"])?.concat();
+        let held = info.lines().find_map(|line| line.strip_prefix("ranges_held:")).unwrap_or_default();
+        Ok(held.split(',').any(|held| held == range))
     }
 
     /// Sends a command and returns the texts and numbers of its reply in order.

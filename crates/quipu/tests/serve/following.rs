@@ -74,6 +74,17 @@ fn the_end_waits_for_changes_that_are_on_their_way() {
 }
 
 #[test]
+fn the_end_says_so_if_the_redis_does_not_tell_its_place() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let _link = source.copy(b"");
+    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.send(b"REPLICAOF NO ONE\r\n");
+    drop(source.accept("INFO"));
+    assert!(client.reply().ends_with("its last changes may be missing"));
+}
+
+#[test]
 fn the_shown_place_is_that_of_executed_changes() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
@@ -130,7 +141,7 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| reply.contains("would undo what clients have written"));
-    let warning = "+OK, but the link was lost: what the Redis has changed since then is missing";
+    let warning = "+OK, but the Redis has not confirmed the end: its last changes may be missing";
     client.expect(&[("GET own", "\"1\""), ("REPLICAOF NO ONE", warning)]);
 }
 

@@ -253,7 +253,7 @@ fn a_move_outlives_a_restart_with_the_same_flags() {
     Client::connect(ann).until("INFO clients", |info| info.contains("blocked_clients:1"));
     move_range(2, ann, bob).unwrap();
     assert_eq!(waiting.reply(), format!("-MOVED 12182 127.0.0.1:{bob}"));
-    wait_for("the end", || (!machines[0].folder.0.join("data/range-2-of-3").exists()).then_some(()));
+    assert!(!machines[0].folder.0.join("data/range-2-of-3").exists());
     machines.iter_mut().for_each(Machine::stop);
     machines.iter_mut().for_each(Machine::restart);
     let held = [ann, bob].map(|port| Client::connect(port).call("CONFIG GET hold"));

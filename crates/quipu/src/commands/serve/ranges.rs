@@ -151,9 +151,12 @@ pub(super) fn check_folder(data: &Path, count: u16) -> Result<(), Exit> {
     let Some(other) = names.filter_map(|name| begun(&name)).find(|other| *other != count) else {
         return Ok(());
     };
-    let held = if other == 0 { "was begun without ranges".to_owned() } else { format!("has {other} ranges") };
+    let held = match other {
+        0 => "was begun without ranges: leave out --cores and --ranges".to_owned(),
+        _ => format!("has {other} ranges: start with --ranges {other}"),
+    };
     Err(Exit::usage(format!(
-        "`{}` {held}, and their number cannot change (with --ranges, --cores can): choose another folder with --data, and move the content with `quipu import`",
+        "`{}` {held}. For another number of ranges, choose another folder with --data, and move the content with `quipu import`",
         data.display()
     )))
 }
