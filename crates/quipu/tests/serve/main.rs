@@ -38,9 +38,10 @@ mod users;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -141,7 +142,11 @@ impl Site {
 }
 
 impl Drop for Site {
+    #[expect(clippy::print_stderr, reason = "the messages explain a failure")]
     fn drop(&mut self) {
+        if let Some(log) = self.log.lock().ok().filter(|_| std::thread::panicking()) {
+            eprintln!("{} has reported:\n{log}", self.name);
+        }
         // It may have ended by itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -185,6 +190,16 @@ impl Drop for Folder {
         // A folder that is left over does no harm.
         let _ = std::fs::remove_dir_all(&self.0);
     }
+}
+
+/// Returns the first of ten free ports. The system gives none of them to a program that asks for any port.
+fn free_ports() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(21_000);
+    wait_for("free ports", || {
+        let first =
+            NEXT.fetch_add(10, Ordering::Relaxed) + u16::try_from(std::process::id() % 50).unwrap() * 200;
+        (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(first)
+    })
 }
 
 /// Calls `attempt` until it returns something.

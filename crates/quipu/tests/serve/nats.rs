@@ -1,10 +1,9 @@
 //! A server of NATS, which keeps the log that sites share.
 
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use crate::{Folder, tool};
+use crate::{Folder, free_ports, tool};
 
 /// A running NATS server.
 pub(crate) struct Nats {
@@ -18,7 +17,7 @@ impl Nats {
     /// Starts a server, if the program is there.
     pub(crate) fn start() -> Option<Self> {
         let program = tool("nats-server")?;
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = free_ports();
         let folder = Folder::new();
         let child = launch(&program, port, &folder);
         Some(Self { program, child, port, folder })

@@ -1,13 +1,12 @@
 //! Keys that are spread over several processes.
 
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
 use crate::nats::Nats;
-use crate::{Folder, Site, program, wait_for};
+use crate::{Folder, Site, free_ports, program, wait_for};
 
 /// Keys of the ranges 0, 1 and 2 of 3.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -59,16 +58,6 @@ impl Drop for Machine {
 
 fn terminate(process: u32) {
     assert!(Command::new("kill").arg(process.to_string()).status().unwrap().success());
-}
-
-/// Returns the first of ten free ports.
-fn free_ports() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(21_000);
-    wait_for("free ports", || {
-        let first =
-            NEXT.fetch_add(10, Ordering::Relaxed) + u16::try_from(std::process::id() % 50).unwrap() * 200;
-        (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()).then_some(first)
-    })
 }
 
 fn launch(folder: &Folder, port: u16, options: &str) -> Child {
