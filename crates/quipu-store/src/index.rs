@@ -12,7 +12,7 @@ const FULL: usize = 896;
 /// Most bits of a hash that select a shard. Beyond that, shards grow.
 const DEEPEST: u32 = 24;
 
-/// Slab by hash.
+/// Cells by hash.
 #[derive(Clone, Default)]
 pub(crate) struct Index {
     /// The shard for each value of the first `bits` bits. Empty while there is only one shard.
