@@ -15,10 +15,15 @@ use crate::databases::{Places, key_at};
 use crate::deadlines::NEVER;
 use crate::keyspace::Keyspace;
 
+/// Bytes that count for a key which is written already. Finding its name takes about as long as writing that many.
+const SKIPPED: usize = 64;
+
 /// A save that has begun.
 pub(crate) struct Save {
     /// The cells before this one are written.
     cell: u32,
+    /// Keys in this cell or a later one are newer than the save.
+    end: u32,
     /// The names that are not written when their cell comes: their keys have changed or are new.
     done: BTreeSet<Vec<u8>>,
     /// Bytes that are written and not taken yet.
@@ -36,40 +41,37 @@ impl Store {
         self.codes_of_libraries().for_each(|code| put_library(&mut bytes, code));
         let places = self.databases.places();
         let (cell, done) = (0, BTreeSet::new());
-        self.save = Some(Box::new(Save { cell, done, bytes, places, database: None, removed: None }));
+        let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
+        self.save = Some(Box::new(Save { cell, end, done, bytes, places, database: None, removed: None }));
     }
 
     /// Returns a piece of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
-    /// is no save.
+    /// is no save. A piece is shorter, or empty, where many keys are written already.
     pub fn save_piece(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         let mut save = self.save.take()?;
-        let keys = save.removed.take();
-        let end = u32::try_from(keys.as_ref().unwrap_or(&self.keys).table().end()).unwrap_or(u32::MAX);
-        while save.cell < end && save.bytes.len() < limit {
-            if let Some((name, content)) = keys.as_ref().unwrap_or(&self.keys).at(save.cell)
-                && !save.done.contains(name)
-            {
-                self.save_key(&mut save, name, &content);
+        let (keys, mut skipped) = (save.removed.take(), 0);
+        while save.cell < save.end && save.bytes.len() + skipped < limit {
+            match keys.as_ref().unwrap_or(&self.keys).at(save.cell) {
+                Some((name, _)) if save.done.contains(name) => skipped += SKIPPED,
+                Some((name, content)) => self.save_key(&mut save, name, &content),
+                None => skipped += 1,
             }
             save.cell += 1;
         }
-        let (bytes, is_last) = (std::mem::take(&mut save.bytes), save.cell >= end);
+        let (bytes, is_last) = (std::mem::take(&mut save.bytes), save.cell >= save.end);
+        save.removed = keys;
+        self.save = Some(save);
         if is_last {
-            // Freeing millions of keys takes seconds.
-            if let Some(keys) = keys {
-                self.keys.remains.add(keys);
-            }
-        } else {
-            save.removed = keys;
-            self.save = Some(save);
+            self.end_save();
         }
         Some((bytes, is_last))
     }
 
-    /// Gives up a save.
+    /// Ends a save, complete or not.
     pub fn end_save(&mut self) {
-        if let Some(keys) = self.save.take().and_then(|save| save.removed) {
-            self.keys.remains.add(keys);
+        if let Some(save) = self.save.take() {
+            // Freeing millions of keys or names takes seconds.
+            self.keys.remains.add(save);
         }
     }
 
@@ -201,5 +203,18 @@ mod tests {
             let mut saved = restored(&writer.finish().unwrap());
             assert_eq!(shown(&mut saved), before, "round {round}");
         }
+    }
+
+    #[test]
+    fn a_piece_passes_few_keys_that_have_changed_and_no_new_ones() {
+        let mut paris = store("paris", 1);
+        let write =
+            |store: &mut Store, keys| (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")));
+        write(&mut paris, 1000);
+        paris.begin_save();
+        write(&mut paris, 5000);
+        let pieces = std::iter::from_fn(|| paris.save_piece(100 * super::SKIPPED)).count();
+        assert!((10..=13).contains(&pieces), "{pieces} pieces");
+        assert!(!paris.take_remains().is_empty(), "the names of these keys are freed later");
     }
 }
