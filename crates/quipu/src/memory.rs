@@ -1,13 +1,31 @@
 //! The memory allocator of the programs. It counts, so that the server knows how much memory its content takes.
+//!
+//! The server frees large content in another thread. The allocator of glibc would then merge millions of free blocks under one lock,
+//! while all clients wait, and would keep the memory.
 
-use std::alloc::System;
+use std::time::Duration;
 
 use cap::Cap;
+use mimalloc::MiMalloc;
 
 #[global_allocator]
-static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
+static ALLOCATOR: Cap<MiMalloc> = Cap::new(MiMalloc, usize::MAX);
+
+/// Interval at which unused memory is returned to the system.
+const RETURN_EVERY: Duration = Duration::from_secs(1);
 
 /// Returns the allocated memory, in bytes.
 pub(crate) fn allocated() -> u64 {
     ALLOCATOR.allocated().try_into().unwrap_or(u64::MAX)
+}
+
+/// Starts a thread that returns unused memory to the system. By itself, the allocator does that only while the program is busy.
+#[expect(clippy::disallowed_methods, reason = "the thread has nothing else to do")]
+pub(crate) fn keep_small() {
+    std::thread::spawn(|| {
+        loop {
+            std::thread::sleep(RETURN_EVERY);
+            mimalloc::collect(false);
+        }
+    });
 }

@@ -20,7 +20,7 @@ use quipu_server::{
 };
 
 use crate::exit::Exit;
-use crate::memory::allocated;
+use crate::memory::{allocated, keep_small};
 use crate::terminal::say;
 use file::Line;
 use http::HttpFlags;
@@ -269,6 +269,7 @@ impl ServeCommand {
                 at_start.write(Level::Notice, &introduction.text(ready));
             }
         };
+        keep_small();
         serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| match error {
             StartError::Unsaved { .. } => Exit::crash(error),
             _ => Exit::usage(error),

@@ -133,8 +133,13 @@ fn change(site: &Site, round: usize) {
 
 /// Returns the allocated memory, in bytes.
 fn memory(site: &Site) -> u64 {
+    figure(site, "used_memory")
+}
+
+/// Returns a number of `INFO memory`.
+fn figure(site: &Site, name: &str) -> u64 {
     let info = site.client().call("INFO memory");
-    let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split("\\r").next());
+    let used = info.split(&format!("{name}:")).nth(1).and_then(|rest| rest.split("\\r").next());
     used.and_then(|used| used.parse().ok()).expect("INFO shows the memory")
 }
 
@@ -160,6 +165,20 @@ fn a_flush_empties_all_sites_and_their_memory() {
     tokyo.restart();
     tokyo.client().expect(&[("GET k", "\"v\""), ("DBSIZE", ":1")]);
     until_linked(&tokyo, 1);
+}
+
+#[test]
+fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
+    const MB: u64 = 1 << 20;
+    let paris = Site::start("paris", "");
+    let empty = figure(&paris, "used_memory_rss");
+    let keys: Vec<String> = (0..60_000).map(|key| format!("SET key:{key} {}", "v".repeat(1500))).collect();
+    keys.chunks(1000).for_each(|keys| _ = paris.client().pipeline(keys));
+    assert!(figure(&paris, "used_memory_rss") > empty + 90 * MB);
+    paris.client().expect(&[("FLUSHALL", "+OK")]);
+    wait_for("the memory is returned", || {
+        (figure(&paris, "used_memory_rss") < empty + 40 * MB).then_some(())
+    });
 }
 
 #[test]
