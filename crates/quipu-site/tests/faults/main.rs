@@ -31,20 +31,21 @@ fn setting(name: &str) -> Option<String> {
 }
 
 /// Runs the seeds of one class.
-fn search(name: &str) {
+fn search(test: &str, name: &str) {
     let number = |name| setting(name).and_then(|value| value.parse::<u64>().ok());
     let seeds = number("QUIPU_SEED").map_or(1..=number("QUIPU_SEEDS").unwrap_or(SEEDS), |seed| seed..=seed);
     let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
-    let failed: Vec<String> = seeds.clone().filter_map(|seed| run(class, seed, None).err()).collect();
+    let failed: Vec<_> =
+        seeds.clone().filter_map(|seed| Some((seed, run(class, seed, None).err()?))).collect();
+    let Some((seed, first)) = failed.first() else { return };
     // The first line of a failure names its seed.
-    let all: Vec<&str> = failed.iter().filter_map(|one| one.lines().next()).collect();
-    assert!(
-        failed.is_empty(),
-        "{} of {} seeds fail: {}\n{}",
-        all.len(),
+    let others: Vec<&str> = failed[1..].iter().filter_map(|(_, one)| one.lines().next()).collect();
+    panic!(
+        "{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults -- --exact \
+         class::{test}\n{first}\n{}",
+        failed.len(),
         seeds.count(),
-        all.join("\n"),
-        failed[0]
+        others.join("\n"),
     );
 }
 
@@ -56,7 +57,7 @@ mod class {
         ($($test:ident: $name:literal,)*) => {
             $(#[test]
             fn $test() {
-                search($name);
+                search(stringify!($test), $name);
             })*
 
             #[test]
