@@ -59,7 +59,9 @@ fn clear_all(store: &mut Store, is_wanted: impl Fn(&[u8]) -> bool) {
     let keys = store.keys.iter().filter(|(name, content)| {
         // A value that this site lacks would appear later.
         let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
-        let is_there = has_value || content.deadline() != NEVER;
+        // A `PERSIST` without a value would prolong values that arrive later.
+        let is_kept = |object: &Object| object.deadlines.iter().any(|deadline| deadline.until == NEVER);
+        let is_there = has_value || content.deadline() != NEVER || content.object().is_some_and(is_kept);
         is_there && *name != RESERVED && is_wanted(name)
     });
     let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();
