@@ -4,7 +4,7 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::folder::{Rest, record, records, rest};
 use quipu_site::{Hello, Message, Waiting};
-use quipu_store::{FORMAT, Output, Receipt, Replies, Reply, Store};
+use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store};
 use serde_bytes::Bytes;
 
 use crate::resp::{Request, Writer, parse};
@@ -212,7 +212,7 @@ impl Site {
             self.call(&[b"HINCRBY", &key, b"field", b"1"]);
         }
         let frames: Vec<_> = self.store.take_frames().collect();
-        let (mut from, mut pieces) = (Some(0), Vec::new());
+        let (mut from, mut pieces) = (Some(Cursor::default()), Vec::new());
         while let Some(place) = from {
             let (piece, next) = self.store.copy_piece(place, 1 << 20);
             pieces.push(piece);
@@ -289,7 +289,7 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
     }
     let (version, head) = (wire::encode(&store.version()), store.copy_head());
     let version = Bytes::new(&version);
-    let (mut from, mut copy) = (Some(0), Message::CopyHead(Bytes::new(&head)).encode());
+    let (mut from, mut copy) = (Some(Cursor::default()), Message::CopyHead(Bytes::new(&head)).encode());
     while let Some(place) = from {
         let (piece, next) = store.copy_piece(place, 100);
         copy.extend(Message::CopyPiece(Bytes::new(&piece)).encode());

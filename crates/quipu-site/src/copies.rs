@@ -2,7 +2,7 @@
 //! receives one itself.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{FrameError, Store};
+use quipu_store::{Cursor, FrameError, Store};
 use serde_bytes::Bytes;
 
 use crate::Site;
@@ -15,7 +15,7 @@ use crate::site::{CopyStep, Effect, Now, Reason};
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
     /// The unfinished copy, and the place at which its next piece begins.
-    unfinished: Option<(u64, u64)>,
+    unfinished: Option<(u64, Cursor)>,
     /// The latest copy that was begun, and the latest that was completed or given up.
     begun: Option<u64>,
     ended: Option<u64>,
@@ -93,7 +93,7 @@ impl Site {
         let position = log.end();
         out.push(Effect::Copy(CopyStep::Begin));
         out.push(Effect::Copy(CopyStep::Part(self.store.copy_head())));
-        (self.copies.unfinished, self.copies.begun) = (Some((position, 0)), Some(position));
+        (self.copies.unfinished, self.copies.begun) = (Some((position, Cursor::default())), Some(position));
         if self.copies.awaited.is_some() {
             self.copies.awaited = self.copies.begun;
         }
@@ -133,7 +133,7 @@ impl Site {
                 peer.copied = self.store.version();
                 let head = self.store.copy_head();
                 out.push(Effect::Send(name, Message::CopyHead(Bytes::new(&head)).encode()));
-                peer.sending = Sending::Piece(0, life, flushes);
+                peer.sending = Sending::Piece(Cursor::default(), life, flushes);
                 return Ok(());
             }
             Sending::Piece(_, source, _) if source != life => {
@@ -307,7 +307,8 @@ pub(crate) mod tests {
         hello.cluster = 1;
         assert_eq!(paris.link(&hello), Ok(true));
         let version = wire::encode(&tokyo.store.version());
-        let (head, (piece, _)) = (tokyo.store.copy_head(), tokyo.store.copy_piece(0, usize::MAX));
+        let (head, (piece, _)) =
+            (tokyo.store.copy_head(), tokyo.store.copy_piece(Cursor::default(), usize::MAX));
         for message in [
             Message::CopyHead(Bytes::new(&head)),
             Message::CopyPiece(Bytes::new(&piece)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Frame, OLDEST, Store};
+use quipu_store::{Cursor, Frame, OLDEST, Store};
 use serde_bytes::Bytes;
 
 use crate::Site;
@@ -77,7 +77,7 @@ pub(crate) enum Sending {
     /// The site needs a copy.
     Wanted,
     /// The next piece, the life of the store that the copy comes from, and how often it had been flushed.
-    Piece(u64, ReplicaId, u64),
+    Piece(Cursor, ReplicaId, u64),
 }
 
 impl Peer {

@@ -4,6 +4,9 @@
 //! after the head was taken. A restored store must therefore receive all frames after the head's version again, at
 //! least up to the version at which the last piece was taken. Until then its content does not match its version.
 //! Applying a change twice is harmless if all later changes follow.
+//!
+//! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when a deadline sets values aside or
+//! brings them back. The next piece then has the whole key, so that further moves cannot hold up the copy.
 
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
@@ -15,6 +18,16 @@ use crate::object::{Copied, CopiedMore, Object};
 use crate::store::{Decisions, Recent};
 use crate::times::Times;
 use crate::{FrameError, Store};
+
+/// The place at which a piece of a copy begins. The default is that of the first piece.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cursor {
+    /// The cell of a key, and the cell from which its parts are still to be copied.
+    cell: u32,
+    part: u32,
+    /// The [number of moves](crate::keyspace::Moves::count) at the previous piece.
+    moves: u64,
+}
 
 #[derive(Serialize, Deserialize)]
 struct Head {
@@ -63,19 +76,19 @@ impl Store {
         postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded")
     }
 
-    /// Returns a piece of a copy: about `limit` bytes of keys, starting at the position `from`, which is 0 for the first
-    /// piece. Also returns the position at which the next piece begins, or `None` after the last piece.
-    pub fn copy_piece(&self, from: u64, limit: usize) -> (Vec<u8>, Option<u64>) {
+    /// Returns a piece of a copy: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next piece
+    /// begins, or `None` after the last piece.
+    pub fn copy_piece(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
         let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
-        // The cell of a key, and the cell from which its parts are still to be copied.
-        let (mut cell, mut part) =
-            ((from >> 32) as u32, u32::try_from(from & u64::from(u32::MAX)).unwrap_or(0));
+        let is_moved = from.part > 0 && self.keys.moves.has_since(from.cell, from.moves);
+        let (mut cell, mut part) = (from.cell, if is_moved { 0 } else { from.part });
         // The previous piece's last key may have been removed meanwhile.
         let continues = part > 0 && self.keys.at(cell).is_some();
         let (mut size, mut contents) = (0, Vec::new());
         while cell < end && size < limit {
             if let Some((name, content)) = self.keys.at(cell) {
-                let (until, taken) = content.piece(part, limit - size);
+                let room = if is_moved && cell == from.cell { usize::MAX } else { limit - size };
+                let (until, taken) = content.piece(part, room);
                 size += name.len() + taken;
                 contents.push((name, content, part..until.unwrap_or(u32::MAX)));
                 if let Some(until) = until {
@@ -95,7 +108,7 @@ impl Store {
         if !more.is_empty() {
             bytes = postcard::to_extend(&more, bytes).expect("a piece has no part that cannot be encoded");
         }
-        (bytes, (cell < end).then_some(u64::from(cell) << 32 | u64::from(part)))
+        (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves.count() }))
     }
 
     /// Creates a store from the head of a copy. It writes as `me`, under the same conditions as in [`Store::new`].

@@ -66,14 +66,14 @@ impl Object {
         }
     }
 
-    /// Sets aside what belongs there after the deadlines have changed.
-    pub(crate) fn arrange(&mut self, lives: &Lives, seed: u64) {
+    /// Sets aside what belongs there after the deadlines have changed. Returns false if all values have stayed where they were.
+    pub(crate) fn arrange(&mut self, lives: &Lives, seed: u64) -> bool {
         if self.expired.is_none() && self.deadlines.next(0) == NEVER {
-            return;
+            return false;
         }
         let mut until = self.deadlines.last(self.deadlines.latest(lives));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
-            return;
+            return false;
         }
         if let Some(expired) = self.expired.take() {
             self.join(expired.content, seed);
@@ -83,11 +83,12 @@ impl Object {
             let content = self.split_off(&|dot| written.at(dot) < until, seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
-                return;
+                break;
             }
             self.join(content, seed);
             until = self.deadlines.last(until - 1);
         }
+        true
     }
 
     /// Returns the sum to which a life's next step adds.

@@ -1,6 +1,7 @@
 //! All keys, and what changes do to them.
 
 mod ids;
+mod moves;
 mod steps;
 mod uses;
 
@@ -22,6 +23,7 @@ use crate::remains::Remains;
 use crate::table::Table;
 use crate::types::{AnyChange, Fields, Kind, List, Members, Part, Scores};
 use ids::Counting;
+pub(crate) use moves::Moves;
 pub(crate) use uses::Measure;
 use uses::Uses;
 
@@ -63,7 +65,7 @@ pub(crate) struct Keyspace {
     /// The same for keys with newer values than those that the deadline hides, or with marks.
     mixed: BTreeSet<(u64, u32)>,
     counting: Counting,
-    /// Slab of the counters whose latest steps by this site are not in a frame yet, with the sum before these steps.
+    /// The cells of the counters whose latest steps by this site are not in a frame yet, with the sum before these steps.
     pending: Vec<(u32, i64)>,
     /// The same if a sum is no integer of 64 bits.
     fractions: Vec<(u32, Number)>,
@@ -73,6 +75,7 @@ pub(crate) struct Keyspace {
     seed: u64,
     pub(crate) remains: Remains,
     pub(crate) uses: Uses,
+    pub(crate) moves: Moves,
 }
 
 impl Keyspace {
@@ -94,6 +97,7 @@ impl Keyspace {
             seed,
             remains: Remains::default(),
             uses: Uses::new(seed),
+            moves: Moves::default(),
         }
     }
 
@@ -239,12 +243,13 @@ impl Keyspace {
             return;
         }
         let (seed, now) = (self.seed, self.now);
-        let (mut needs_care, mut remains) = (false, std::mem::take(&mut self.remains));
+        let (mut needs_care, mut is_moved, mut remains) = (false, false, std::mem::take(&mut self.remains));
         self.change(cell, |object| {
             if change.removes_key() {
                 object.remove_large(author, lives, &mut remains);
             }
-            object.apply(change, author, lives, seed);
+            let has_cells = object.all_parts().any(|part| part.end() > 1);
+            is_moved = object.apply(change, author, lives, seed) && has_cells && !object.is_empty();
             if author.dot.life() != me {
                 // Without times, no deadline hides only a part of a key.
                 let passed = if lives.latest_time() == 0 { 0 } else { object.passed(now) };
@@ -252,6 +257,9 @@ impl Keyspace {
             }
         });
         self.remains = remains;
+        if is_moved {
+            self.moves.note(cell);
+        }
         if needs_care {
             leftovers.push(change.key().to_vec());
         }
@@ -299,8 +307,7 @@ impl Keyspace {
         }
         if is_empty {
             self.contents.free(short);
-            self.table.remove(cell);
-            self.forget_uses(cell);
+            self.remove(cell);
         }
         Some(())
     }
@@ -346,11 +353,17 @@ impl Keyspace {
         }
         self.counting.note(cell, &object);
         if object.is_empty() {
-            self.table.remove(cell);
-            self.forget_uses(cell);
+            self.remove(cell);
         } else {
             *short = self.contents.insert(object);
         }
+    }
+
+    /// Removes the name of a key without content. Another key will get its cell.
+    fn remove(&mut self, cell: u32) {
+        self.table.remove(cell);
+        self.forget_uses(cell);
+        self.moves.forget(cell);
     }
 
     /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys can have many members,

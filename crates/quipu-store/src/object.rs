@@ -160,17 +160,25 @@ impl Object {
 
 /// Changes.
 impl Object {
-    /// Applies a change. Hashes of new parts depend on `seed`.
-    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, lives: &Lives, seed: u64) {
+    /// Applies a change. Hashes of new parts depend on `seed`. Returns true if earlier entries may be in other cells now.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        lives: &Lives,
+        seed: u64,
+    ) -> bool {
         if change.writes() {
             self.begin(author.dot, lives, seed);
         }
+        let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, lives, seed);
         self.apply_to_deadlines(change, author, lives);
         self.tidy();
         if change.is_of_deadlines() || self.expired.is_some() && !self.has_value() {
-            self.arrange(lives, seed);
+            is_moved |= self.arrange(lives, seed);
         }
+        is_moved
     }
 
     /// Replaces a string without a deadline by a later one of this site. Returns false if there is anything else.

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, OLDEST, Receipt, Replies, Reply, Store};
+use quipu_store::{Cursor, FORMAT, OLDEST, Receipt, Replies, Reply, Store};
 
 #[path = "concurrent/bits.rs"]
 mod bits;
@@ -334,7 +334,7 @@ fn time_of_a_set(both: bool) -> Duration {
     sites.call(1, &format!("SADD {} {members}", if both { "s" } else { "other" }));
     let start = Instant::now();
     sites.heal();
-    let (piece, next) = sites.stores[0].copy_piece(0, usize::MAX);
+    let (piece, next) = sites.stores[0].copy_piece(Cursor::default(), usize::MAX);
     assert!(piece.len() > 5_000 && next.is_none());
     sites.call(0, &format!("SADD s {members}"));
     sites.call(1, "DEL s");

@@ -1,7 +1,7 @@
 //! Libraries of functions at several sites.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, Replies, Reply, Store};
+use quipu_store::{Cursor, FORMAT, Replies, Reply, Store};
 
 fn store(name: &str) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -46,7 +46,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     exchange(&mut paris, &mut tokyo);
     assert_eq!(call(&mut paris, &["FCALL", "f", "0"]), bulk("two"));
     let mut copy = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &paris.copy_head()).unwrap();
-    copy.add_piece(&paris.copy_piece(0, usize::MAX).0).unwrap();
+    copy.add_piece(&paris.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
     assert_eq!((call(&mut copy, &["FCALL", "f", "0"]), copy.len()), (bulk("two"), 0));
     call(&mut paris, &["FUNCTION", "FLUSH"]);
     exchange(&mut paris, &mut tokyo);

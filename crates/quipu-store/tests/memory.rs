@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cap::Cap;
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, Replies, Store};
+use quipu_store::{Cursor, FORMAT, Replies, Store};
 
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
@@ -157,7 +157,7 @@ fn a_piece_of_a_copy_takes_memory_for_itself_alone() {
             store.execute(&words, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
-        let (mut from, mut pieces) = (Some(0), 0);
+        let (mut from, mut pieces) = (Some(Cursor::default()), 0);
         while let Some(at) = from {
             let before = ALLOCATOR.total_allocated();
             from = store.copy_piece(at, 1000).1;

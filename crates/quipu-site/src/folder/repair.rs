@@ -5,7 +5,7 @@ use std::io;
 use std::num::NonZeroU64;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{FORMAT, Receipt, Store, keys_of};
+use quipu_store::{Cursor, FORMAT, Receipt, Store, keys_of};
 
 use super::listing::{Listing, file_name};
 use super::open::read_record;
@@ -225,7 +225,7 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     let mut keeper = Keeper::new(to.clone(), None);
     keeper.begin_copy();
     keeper.add_part(&store.copy_head());
-    let mut from = Some(0);
+    let mut from = Some(Cursor::default());
     while let Some(place) = from {
         let (piece, next) = store.copy_piece(place, PIECE);
         keeper.add_part(&piece);

@@ -1,7 +1,7 @@
 //! Copies of the content beside the journal. A new site reads the newest one, and then the messages after it.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::Store;
+use quipu_store::{Cursor, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -38,7 +38,7 @@ pub(super) struct Saving {
 enum Step {
     Title,
     Head,
-    Piece(u64),
+    Piece(Cursor),
     End,
     /// The journal must have the log up to this position.
     Waits(u64),
@@ -248,7 +248,10 @@ impl Site {
                 let title = Title { cluster, position, sum, version: Bytes::new(&version) };
                 (postcard::to_allocvec(&title).expect("a title can be encoded"), Step::Head)
             }
-            Step::Head => (Message::CopyHead(Bytes::new(&self.store.copy_head())).encode(), Step::Piece(0)),
+            Step::Head => (
+                Message::CopyHead(Bytes::new(&self.store.copy_head())).encode(),
+                Step::Piece(Cursor::default()),
+            ),
             Step::Piece(from) => {
                 let (piece, next) = self.store.copy_piece(from, limit);
                 (Message::CopyPiece(Bytes::new(&piece)).encode(), next.map_or(Step::End, Step::Piece))

@@ -12,7 +12,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::folder::{
     File as _, Files as _, Keeper, Sync, Writer, append_record, file_name, identify, open,
 };
-use quipu_store::{Replies, Reply, Store};
+use quipu_store::{Cursor, Replies, Reply, Store};
 use simulated::{Disk, Open};
 
 /// Number of seeds in an ordinary run.
@@ -28,7 +28,7 @@ struct Process {
     /// A sync that is running.
     sync: Option<Sync<Open>>,
     /// The unfinished copy: the position before which it covers the log, and the place at which its next part begins.
-    copy: Option<(u64, Option<u64>)>,
+    copy: Option<(u64, Option<Cursor>)>,
 }
 
 /// The count at each position of the log.
@@ -85,7 +85,7 @@ impl Process {
             None => {
                 self.keeper.begin_copy();
                 self.keeper.add_part(&self.store.copy_head());
-                self.copy = Some((self.writer.end(), Some(0)));
+                self.copy = Some((self.writer.end(), Some(Cursor::default())));
             }
             Some((position, Some(from))) => {
                 let (part, next) = self.store.copy_piece(from, 20);

@@ -138,7 +138,7 @@ impl Store {
 mod tests {
     use super::super::BUFFER;
     use super::*;
-    use crate::{FORMAT, OLDEST, Receipt, Replies};
+    use crate::{Cursor, FORMAT, OLDEST, Receipt, Replies};
 
     #[test]
     fn a_frame_is_as_long_as_the_change_and_a_copy_knows_what_its_frames_repeat() {
@@ -170,7 +170,7 @@ mod tests {
         assert!(paris.changes.capacity() <= BUFFER, "the memory of the longest change is not kept");
         // The frames after the head repeat changes that the piece already has. What the first patch refers to is gone.
         let mut oslo = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &head).unwrap();
-        oslo.add_piece(&paris.copy_piece(0, usize::MAX).0).unwrap();
+        oslo.add_piece(&paris.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
         for frame in frames {
             assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
         }
@@ -192,7 +192,7 @@ mod tests {
         tokyo.take_frames().for_each(drop);
         let mut copy =
             Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.copy_head()).unwrap();
-        copy.add_piece(&tokyo.copy_piece(0, usize::MAX).0).unwrap();
+        copy.add_piece(&tokyo.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
         assert_eq!(copy.receive(&patch), Ok(Receipt::Applied));
         assert_eq!(copy.missing(), [(b"k".to_vec(), "paris".into())]);
         copy.take_place_of(&mut paris);

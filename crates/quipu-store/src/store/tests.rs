@@ -4,7 +4,7 @@
 use quipu_crdt::NodeName;
 
 use super::*;
-use crate::{FORMAT, Replies, Reply};
+use crate::{Cursor, FORMAT, Replies, Reply};
 
 mod bits;
 mod flushes;
@@ -314,7 +314,7 @@ fn a_copy_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
         let (head, version) = (source.copy_head(), source.version());
         let me = ReplicaId::new(NodeName::new("copy"), 1);
         let mut copy = Store::restore(me, 3, &head).unwrap();
-        let mut next = Some(0);
+        let mut next = Some(Cursor::default());
         let mut log = Vec::new();
         while let Some(from) = next {
             let (piece, after) = cluster.sites[0].store.copy_piece(from, 1);
@@ -366,7 +366,7 @@ fn a_copy_of_large_keys_consists_of_small_pieces() {
     }
     _ = store.take_frames().count();
     let mut copy = Store::restore(store.id(), 2, &store.copy_head()).unwrap();
-    let mut next = Some(0);
+    let mut next = Some(Cursor::default());
     while let Some(from) = next {
         let (piece, after) = store.copy_piece(from, PIECE);
         // A chunk of a list or a stream can have 4 KB.

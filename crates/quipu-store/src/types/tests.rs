@@ -15,7 +15,7 @@ use crate::change::{Change, FieldSum};
 use crate::lives::{Author, Dot, Lives};
 use crate::slab::Slab;
 use crate::testing::{say, store};
-use crate::{Receipt, Reply, Store};
+use crate::{Cursor, Receipt, Reply, Store};
 
 /// Texts that stay until a removal has seen them.
 #[derive(Clone)]
@@ -189,7 +189,7 @@ fn copies_contain_a_new_type_in_pieces() {
     }
     _ = store.take_frames().count();
     let mut copy = Store::restore(ReplicaId::new(NodeName::new("tokyo"), 1), 3, &store.copy_head()).unwrap();
-    let (mut next, mut pieces) = (Some(0), 0);
+    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
         let (piece, after) = store.copy_piece(from, 1000);
         copy.add_piece(&piece).unwrap();

@@ -1,7 +1,7 @@
 //! Deadlines that pass while two sites are apart, since format 5.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{FORMAT, Replies, Store};
+use quipu_store::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Store};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -172,7 +172,7 @@ fn a_copy_has_the_hidden_values_and_the_times() {
     let frames: Vec<_> = sites.stores[0].take_frames().collect();
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut copy = Store::restore(me, 3, &sites.stores[0].copy_head()).unwrap();
-    let mut next = Some(0);
+    let mut next = Some(Cursor::default());
     while let Some(from) = next {
         let (piece, after) = sites.stores[0].copy_piece(from, 1);
         copy.add_piece(&piece).unwrap();
@@ -188,6 +188,79 @@ fn a_copy_has_the_hidden_values_and_the_times() {
     sites.heal();
     assert_eq!([0, 1].map(|site| show(&sites.call(site, "SMEMBERS k"))), ["{new newer x}", "{new newer x}"]);
     assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k2"))), ["8", "8"]);
+}
+
+/// Copies a key in which the other site's old values come after newer ones. After `before` pieces, a deadline of that site sets them
+/// aside, and after the copy it is prolonged. Returns the source and its copy, unless the copy has fewer pieces.
+fn copy_while_values_move(add: &str, before: usize) -> Option<Sites> {
+    let mut sites = Sites::of(FORMAT);
+    sites.stores[0].set_time(BEGIN + 10_000);
+    for number in 0..200 {
+        sites.call(number / 100, &add.replace('#', &format!("{number:0100}")));
+    }
+    _ = sites.stores[0].take_frames().count();
+    let [old, expire, persist] = ["EXISTS k", "EXPIRE k 5", "PERSIST k"].map(|line| {
+        sites.call(1, line);
+        sites.stores[1].take_frames().collect::<Vec<_>>()
+    });
+    let receive = |store: &mut Store, frames: &[Frame]| {
+        assert!(frames.iter().all(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)));
+    };
+    let (source, me) = (&mut sites.stores[0], ReplicaId::new(NodeName::new("c"), 1));
+    receive(source, &old);
+    let mut copy = Store::restore(me, 3, &source.copy_head()).expect("the head is whole");
+    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
+    while let Some(from) = next {
+        if pieces == before {
+            receive(source, &expire);
+        }
+        let (piece, after) = source.copy_piece(from, 5000);
+        assert_eq!(copy.add_piece(&piece), Ok(()));
+        (next, pieces) = (after, pieces + 1);
+    }
+    if pieces <= before {
+        return None;
+    }
+    receive(source, &persist);
+    receive(&mut copy, &expire);
+    receive(&mut copy, &persist);
+    sites.stores[1] = copy;
+    Some(sites)
+}
+
+#[test]
+fn a_copy_misses_nothing_if_values_are_set_aside_between_its_pieces() {
+    for (add, count) in [
+        ("SADD k #", "SCARD k"),
+        ("HSET k # v", "HLEN k"),
+        ("ZADD k 1 #", "ZCARD k"),
+        ("RPUSH k #", "LLEN k"),
+        ("XADD k * field #", "XLEN k"),
+    ] {
+        let mut runs = 0;
+        while let Some(mut sites) = copy_while_values_move(add, runs) {
+            let counts = [0, 1].map(|site| show(&sites.call(site, count)));
+            assert_eq!(counts, ["200", "200"], "{add}, after {runs} pieces");
+            runs += 1;
+        }
+        assert!(runs > 1, "{add}: the key needs several pieces");
+    }
+}
+
+#[test]
+fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
+    let mut sites = Sites::of(OLDEST);
+    lines("INCR k; EXPIRE k 5").for_each(|line| _ = sites.call(0, line));
+    sites.heal();
+    // This site would remove its deadline by itself, but it never learns of the removal.
+    sites.call(0, "PERSIST k");
+    sites.call(1, "DEL k");
+    for frame in sites.stores[0].take_frames().collect::<Vec<_>>() {
+        sites.stores[1].receive(&frame.bytes).unwrap();
+    }
+    assert_eq!(sites.stores[1].remembered(), 1);
+    sites.call(1, "FLUSHALL");
+    assert_eq!(sites.stores[1].remembered(), 0);
 }
 
 #[test]

@@ -101,7 +101,7 @@ fn copies_have_the_ids_and_the_steps_that_do_not_count() {
     heal(&mut sites);
     let head = sites[0].copy_head();
     let mut copy = Store::restore(ReplicaId::new(NodeName::new("c"), 3), 7, &head).unwrap();
-    let (mut next, mut pieces) = (Some(0), 0);
+    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
         let (piece, after) = sites[0].copy_piece(from, 1000);
         copy.add_piece(&piece).unwrap();

@@ -3,7 +3,7 @@
 use quipu_crdt::{NodeName, ReplicaId};
 
 use super::super::block::{BYTES, ENTRIES};
-use crate::{FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store};
+use crate::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store};
 
 const SITES: usize = 3;
 
@@ -76,7 +76,7 @@ impl Cluster {
         let source = &self.stores[site];
         let me = ReplicaId::new(NodeName::new("copy"), 1);
         let mut copy = Store::restore(me, 3, &source.copy_head()).unwrap();
-        let mut next = Some(0);
+        let mut next = Some(Cursor::default());
         while let Some(from) = next {
             let (piece, after) = source.copy_piece(from, limit);
             copy.add_piece(&piece).unwrap();

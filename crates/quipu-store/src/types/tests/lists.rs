@@ -1,7 +1,7 @@
 //! Random commands on one list do what they do with a `Vec`, at this site and at another one that receives the changes.
 
 use crate::testing::{call, store};
-use crate::{Receipt, Reply, Store};
+use crate::{Cursor, Receipt, Reply, Store};
 
 /// A list, and the same as a `Vec`.
 struct Pair {
@@ -161,7 +161,7 @@ fn a_list_does_what_a_vec_does() {
         pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &all);
         pair.store.take_frames().for_each(drop);
         let mut copy = Store::restore(other.id(), 7, &pair.store.copy_head()).unwrap();
-        let mut next = Some(0);
+        let mut next = Some(Cursor::default());
         while let Some(from) = next {
             let (piece, after) = pair.store.copy_piece(from, 1000);
             copy.add_piece(&piece).unwrap();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::ReplicaId;
 
 use crate::testing::{say, store};
-use crate::{Receipt, Replies, Reply, Store};
+use crate::{Cursor, Receipt, Replies, Reply, Store};
 
 fn parts(reply: Reply) -> Vec<Reply> {
     if let Reply::Array(parts) = reply { parts } else { Vec::new() }
@@ -49,7 +49,7 @@ struct Site {
     received: [usize; 3],
     reader: Reader,
     /// A copy that is being made, the position in the log of its beginning, and the position of its next piece.
-    copy: Option<(Vec<Vec<u8>>, usize, Option<u64>)>,
+    copy: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     lives: u64,
 }
 
@@ -161,8 +161,9 @@ impl Cluster {
     fn copy(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
-        let (copy, _, next) =
-            site.copy.get_or_insert_with(|| (vec![site.store.copy_head()], site.log.len(), Some(0)));
+        let (copy, _, next) = site
+            .copy
+            .get_or_insert_with(|| (vec![site.store.copy_head()], site.log.len(), Some(Cursor::default())));
         if let Some(from) = *next {
             let (piece, after) = site.store.copy_piece(from, 1);
             copy.push(piece);
@@ -254,7 +255,7 @@ fn damaged_copies_do_no_harm() {
         say(&mut store, "XREADGROUP GROUP g c COUNT 1 STREAMS x >");
     }
     store.take_frames().for_each(drop);
-    let (head, (piece, _)) = (store.copy_head(), store.copy_piece(0, 1 << 20));
+    let (head, (piece, _)) = (store.copy_head(), store.copy_piece(Cursor::default(), 1 << 20));
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
         let mut damaged = piece.clone();

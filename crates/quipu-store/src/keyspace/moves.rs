@@ -1,0 +1,34 @@
+//! Keys whose entries have got other cells. A [copy](crate::copy) that is in the middle of such a key must take it again.
+
+use std::collections::BTreeMap;
+
+/// The latest move in each key that has had one.
+#[derive(Default)]
+pub(crate) struct Moves {
+    count: u64,
+    /// The number of the move, by the cell of the key.
+    latest: BTreeMap<u32, u64>,
+}
+
+impl Moves {
+    /// Notes that entries of the key at a cell have moved.
+    pub(super) fn note(&mut self, cell: u32) {
+        self.count += 1;
+        self.latest.insert(cell, self.count);
+    }
+
+    /// Forgets a removed key.
+    pub(super) fn forget(&mut self, cell: u32) {
+        self.latest.remove(&cell);
+    }
+
+    /// Returns the number of moves in all keys.
+    pub(crate) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Returns true if entries of the key at a cell have moved since there were `count` moves.
+    pub(crate) fn has_since(&self, cell: u32, count: u64) -> bool {
+        self.latest.get(&cell).is_some_and(|latest| *latest > count)
+    }
+}
