@@ -6,9 +6,12 @@
 //! Cost: lookup, insertion and removal O(1); a cell takes 21 bytes and the size of the value, and about 8 bytes of index.
 
 use std::hash::BuildHasher;
+use std::hint::black_box;
+use std::mem::discriminant;
 use std::ops::Range;
 
 use foldhash::fast::FixedState;
+use smallvec::SmallVec;
 
 use crate::index::Index;
 use crate::name::{LongNames, Name};
@@ -66,13 +69,24 @@ impl<V> Table<V> {
     /// less time than one search after the other. [`u32::MAX`] stands for a name that was not found.
     pub(crate) fn find_all<'a>(&self, names: impl Iterator<Item = &'a [u8]> + Clone, cells: &mut Vec<u32>) {
         cells.clear();
-        cells.extend(names.clone().map(|name| {
-            // The name is compared in the second step.
-            self.index.find(self.hasher.hash_one(name), |_| true).unwrap_or(u32::MAX)
-        }));
+        let hashes: SmallVec<[u64; 32]> = names.clone().map(|name| self.hasher.hash_one(name)).collect();
+        // The names are compared in the last step.
+        cells.extend(hashes.iter().map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)));
+        self.fetch(cells.iter().copied());
         for (cell, name) in cells.iter_mut().zip(names) {
             if !self.is_at(*cell, name) {
                 *cell = self.find(name).unwrap_or(u32::MAX);
+            }
+        }
+    }
+
+    /// Brings entries into the cache. The loop is short, so the processor waits for all of them at the same time.
+    #[inline]
+    pub(crate) fn fetch(&self, cells: impl Iterator<Item = u32>) {
+        for cell in cells {
+            if let Some(Some((_, value))) = self.entries.get(cell) {
+                // The value can be in another line of the cache than the name.
+                black_box(discriminant(value));
             }
         }
     }

@@ -16,6 +16,9 @@ use crate::tally::{LIVES, Packed, Tally};
 /// Number of counters with pending steps among which one is searched.
 const LATEST: usize = 1024;
 
+/// Number of counters that are brought into the cache together before their steps get numbers.
+const FETCHED: usize = 32;
+
 impl Keyspace {
     /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
     #[inline]
@@ -95,7 +98,10 @@ impl Keyspace {
     /// Numbers all other pending steps, beginning after `known`, and puts them into `run`.
     pub(crate) fn number_all_steps(&mut self, me: Life, mut known: u64, run: &mut Run) {
         let mut pending = std::mem::take(&mut self.pending);
-        for (cell, before) in pending.drain(..) {
+        for (at, &(cell, before)) in pending.iter().enumerate() {
+            if at.is_multiple_of(FETCHED) {
+                self.table.fetch(pending[at..].iter().take(FETCHED).map(|(cell, _)| *cell));
+            }
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(tallies) = self.contents.tallies_mut(short)
                 && let Some(own) = tallies.iter_mut().find(|tally| tally.life() == me && tally.is_pending())
@@ -110,6 +116,7 @@ impl Keyspace {
                 run.push(&name, total, before);
             }
         }
+        pending.clear();
         self.pending = pending;
     }
 
