@@ -307,13 +307,15 @@ struct Worker {
     synced: Instant,
     /// True if a client waits for a sync.
     is_urgent: bool,
+    /// True if the file was full before the latest write.
+    was_full: bool,
     /// A sync in a thread of its own, so that the log can be written meanwhile.
     syncing: Option<JoinHandle<Synced>>,
 }
 
 impl Worker {
     fn new(state: Arc<State>, fsync: Fsync) -> Self {
-        Self { state, fsync, synced: instant(), is_urgent: false, syncing: None }
+        Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
     }
 
     fn run(mut self, inbox: &Receiver<Job>) {
@@ -347,6 +349,7 @@ impl Worker {
     /// Writes what was added, and syncs it if that is due or `is_asked`.
     fn work(&mut self, is_asked: bool) {
         self.end_sync(self.unsynced() >= MOST_UNSYNCED);
+        self.prepare_next_file();
         self.insist(|worker| worker.state.write(Writer::write));
         self.state.note_logs();
         let unsynced = self.unsynced();
@@ -367,6 +370,15 @@ impl Worker {
         if self.fsync != Fsync::Always || self.unsynced() == 0 {
             self.confirm();
         }
+    }
+
+    /// Syncs a full file beside further writes, once. Clients wait for the sync that ends the file, which is then short.
+    fn prepare_next_file(&mut self) {
+        let is_full = self.state.write(|writer| writer.is_file_full());
+        if is_full && !self.was_full && self.fsync != Fsync::Always {
+            self.sync_beside();
+        }
+        self.was_full = is_full;
     }
 
     /// Returns the number of bytes that were written and not synced.

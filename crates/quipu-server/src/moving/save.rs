@@ -26,6 +26,9 @@ const PIECE: usize = 128 << 10;
 /// Most pieces that wait for the disk.
 const WAITING: usize = 8;
 
+/// Bytes after which the file is synced. One long sync at its end would hold up those of the log.
+const SYNC_AFTER: usize = 4 << 20;
+
 /// Time after which the server looks again whether it can go on.
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -116,7 +119,8 @@ async fn save(server: &Handle, folder: PathBuf) -> io::Result<()> {
 /// Writes a file from its pieces. The old one stays until the new one is complete.
 fn write(folder: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let unfinished = folder.join(format!("{NAME}-unfinished"));
-    let mut writer = Writer::new(BufWriter::new(File::create(&unfinished)?))?;
+    let file = File::create(&unfinished)?;
+    let (mut writer, mut unsynced) = (Writer::new(BufWriter::new(&file))?, 0);
     loop {
         // The server can end before the file does.
         let (piece, is_last) = pieces.recv().map_err(|_| io::ErrorKind::Interrupted)?;
@@ -124,6 +128,11 @@ fn write(folder: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
         if is_last {
             writer.finish()?.into_inner()?.sync_all()?;
             return fs::rename(unfinished, folder.join(NAME));
+        }
+        unsynced += piece.len();
+        if unsynced >= SYNC_AFTER {
+            file.sync_data()?;
+            unsynced = 0;
         }
     }
 }

@@ -97,6 +97,11 @@ impl<F: Files> Writer<F> {
         self.file.is_some() && !self.is_torn && !self.is_file_full()
     }
 
+    /// True if the next [`write`](Self::write) syncs the file and begins a new one, unless a sync is running.
+    pub fn is_file_full(&self) -> bool {
+        self.file.is_some() && self.written - self.base() >= F::LOG_FILE
+    }
+
     /// Adds records, which the next [`write`](Self::write) writes.
     pub fn add(&mut self, records: &[u8]) {
         self.tail.unsynced.extend_from_slice(records);
@@ -198,10 +203,6 @@ impl<F: Files> Writer<F> {
 
     fn base(&self) -> u64 {
         self.tail.logs.last().copied().unwrap_or(0)
-    }
-
-    fn is_file_full(&self) -> bool {
-        self.file.is_some() && self.written - self.base() >= F::LOG_FILE
     }
 }
 
