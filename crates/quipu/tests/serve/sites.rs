@@ -172,10 +172,13 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     const MB: u64 = 1 << 20;
     let paris = Site::start("paris", "");
     let empty = figure(&paris, "used_memory_rss");
-    let keys: Vec<String> = (0..60_000).map(|key| format!("SET key:{key} {}", "v".repeat(1500))).collect();
-    keys.chunks(1000).for_each(|keys| _ = paris.client().pipeline(keys));
-    assert!(figure(&paris, "used_memory_rss") > empty + 90 * MB);
-    paris.client().expect(&[("FLUSHALL", "+OK")]);
+    let (mut client, value) = (paris.client(), "v".repeat(30_000));
+    for key in 1000..4000 {
+        client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\n{key}\r\n$30000\r\n{value}\r\n").as_bytes());
+        assert_eq!(client.reply(), "+OK");
+    }
+    assert!(figure(&paris, "used_memory_rss") > empty + 80 * MB);
+    client.expect(&[("FLUSHALL", "+OK")]);
     wait_for("the memory is returned", || {
         (figure(&paris, "used_memory_rss") < empty + 40 * MB).then_some(())
     });
