@@ -1,7 +1,8 @@
 //! Making room when memory is full: removing keys, if there is a policy for that, and refusing commands otherwise.
 //!
 //! Keys are removed before commands are executed, for a short time. If that does not suffice, a task goes on between the turns of
-//! the clients. Commands that need memory wait for it, and all others are executed.
+//! the clients. Commands that need memory wait for it, and all others are executed. They also wait while another thread frees
+//! removed content.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const SOME: usize = 16;
 /// The progress in making room.
 #[derive(Default)]
 pub(crate) struct Eviction {
-    /// True while too much memory is used, and keys can still be removed.
+    /// True while too much memory is used, and more will soon be free.
     pub(crate) is_behind: bool,
     /// Wakes the task that goes on.
     wake: Rc<Notify>,
@@ -51,7 +52,7 @@ impl Eviction {
 #[derive(PartialEq, Eq)]
 enum Room {
     Enough,
-    /// More keys can be removed.
+    /// More keys can be removed, or removed ones are being freed.
     NotYet,
     /// No key may be removed.
     Full,
@@ -72,16 +73,35 @@ impl Server {
         if self.has_script() || self.site.is_loading() {
             return;
         }
-        let room = if self.is_over() { self.watch("eviction-cycle", Self::evict) } else { Room::Enough };
+        self.free_remains();
+        // Another thread can end between the two looks, so their order matters.
+        let room = match (self.is_freeing(), self.is_over()) {
+            (_, false) => Room::Enough,
+            (true, true) => Room::NotYet,
+            (false, true) => self.watch("eviction-cycle", Self::evict),
+        };
         self.eviction.is_behind = room == Room::NotYet;
         if self.eviction.is_behind {
             self.eviction.look_soon();
         }
         let is_full = room == Room::Full;
-        if is_full != (self.site.refusal(true) == Some(Refusal::Full)) {
+        if is_full != self.is_full() {
             self.step(Input::Full(is_full));
             self.report_full(is_full);
         }
+    }
+
+    /// Returns true if memory was full, and the commands since then have made room.
+    #[cold]
+    pub(crate) fn has_new_room(&mut self) -> bool {
+        self.is_full() && {
+            self.measure_memory();
+            !self.is_full()
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.site.refusal(true) == Some(Refusal::Full)
     }
 
     /// Tells the operator that commands are refused, at most once a minute.

@@ -143,6 +143,9 @@ impl Session {
         {
             self.refuse(server, command, &problem);
         } else if let Err(problem) = self.check(server, command, words) {
+            if server.has_new_room() {
+                return After::Retry;
+            }
             self.refuse(server, command, &problem);
         } else if server.acl.is_on
             && !command.is(commands::OPEN)

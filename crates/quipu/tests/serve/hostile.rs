@@ -151,3 +151,22 @@ fn a_site_with_full_memory_can_be_emptied_and_written_again() {
     client.expect(&[("FLUSHALL", "+OK")]);
     client.until("SET small 4", |reply| reply == "+OK");
 }
+
+#[test]
+fn a_write_right_after_a_removal_finds_the_room() {
+    let site = Site::start("paris", "--maxmemory 8mb");
+    let (mut client, value) = (site.client(), "x".repeat(500));
+    for (fill, removal, reply) in [
+        ("SET", "*1\r\n$8\r\nFLUSHALL\r\n", "+OK"),
+        ("HSET large", "*2\r\n$3\r\nDEL\r\n$5\r\nlarge\r\n", ":1"),
+    ] {
+        let is_full = (0..100).any(|round| {
+            let lines: Vec<_> = (0..1000).map(|number| format!("{fill} {round}:{number} {value}")).collect();
+            client.pipeline(&lines).last().is_some_and(|reply| reply.starts_with("-OOM"))
+        });
+        assert!(is_full);
+        // Commands in this form are read together.
+        client.send(format!("{removal}*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").as_bytes());
+        assert_eq!([client.reply(), client.reply()], [reply, "+OK"], "{removal}");
+    }
+}
