@@ -12,7 +12,7 @@ use crate::{StartError, clock, journal};
 /// Longest time that a stop waits for the next home.
 const HAND_OVER: Duration = Duration::from_secs(1);
 
-/// Longest time that a stop waits for clients that leave, and for the log that all sites share.
+/// Longest time that a stop waits for clients that leave, for a site that takes its stocks, and for the log that all sites share.
 const LEAVING: Duration = Duration::from_secs(5);
 
 /// Time without a command after which no client is left.
@@ -110,10 +110,12 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
     // What is acknowledged from now on could not reach the other sites any more.
     server.borrow_mut().pause(MORE_THAN_ENOUGH, false);
     let shards = server.borrow().held();
+    let begin = clock::instant();
     for range in &shards {
         let shard = server.of(*range);
-        if has_replacement {
-            give_stocks_away(&shard).await;
+        // A new server announces its ranges before it has links.
+        while has_replacement && !give_stocks_away(&shard).await && begin.elapsed() < LEAVING {
+            tokio::time::sleep(QUIET).await;
         }
         hand_on(&shard).await;
         journal::leave(&shard).await;

@@ -347,7 +347,9 @@ fn a_server_is_replaced_without_losing_a_write() {
     count_while(ann.port, || {
         for name in ["cem", "dan"] {
             let new = start(name, "1");
-            ann.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", new.port)));
+            for machine in [&ann, &old] {
+                machine.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", new.port)));
+            }
             old.stop();
             old = new;
         }
