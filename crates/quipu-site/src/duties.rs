@@ -194,7 +194,7 @@ mod tests {
     use quipu_store::{FORMAT, RESERVED, Replies, keys_of};
 
     #[test]
-    fn an_expired_key_stays_until_all_members_know_its_deadline() {
+    fn an_expired_key_stays_until_all_members_know_its_deadline_and_have_passed_it() {
         let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
@@ -203,20 +203,22 @@ mod tests {
             paris.store.execute(words, &mut Replies::default());
         }
         paris.commit(&mut log, Now::default());
-        let mut expired_after = |version: &VersionVector, time| {
-            let now = Now { wall: time, steady: time };
+        let mut expired_after = |version: &VersionVector, wall, time| {
+            let now = Now { wall, steady: wall };
             let version = wire::encode(version);
             let version = Bytes::new(&version);
-            let report = Message::Report { life: hello.life, version, time, sent: time, arrived: 0 }.encode();
+            let report = Message::Report { life: hello.life, version, time, sent: wall, arrived: 0 }.encode();
             for input in [Input::Received(NodeName::new("tokyo"), &report), Input::Tick] {
                 paris.step(input, &mut log, now, &mut out);
             }
-            (paris.store.expired(0, time).len(), paris.store.version())
+            (paris.store.expired(0, wall).len(), paris.store.version())
         };
         // Tokyo's clock has passed the deadline, but a client there could still prolong it.
-        let (expired, version) = expired_after(&VersionVector::default(), 5000);
+        let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
         assert_eq!(expired, 1);
-        assert_eq!(expired_after(&version, 6000).0, 0);
+        // Tokyo knows the deadline, but its clock is set back, so clients there still see the key.
+        assert_eq!(expired_after(&version, 5500, 1050).0, 1);
+        assert_eq!(expired_after(&version, 6000, 6000).0, 0);
     }
 
     /// Returns true if paris keeps a key that was written at 20 s and has expired, while oslo is away. `since` is the time since
