@@ -6,6 +6,7 @@ use std::time::Duration;
 use quipu_site::Log;
 
 use crate::ranges::Ranges;
+use crate::reports::Level;
 use crate::shard::Handle;
 use crate::{StartError, clock, journal};
 
@@ -23,6 +24,9 @@ const MORE_THAN_ENOUGH: u64 = 3_600_000;
 
 /// Cells of keys that are searched for stocks without a break.
 const CELLS: u32 = 10_000;
+
+const STOCKS_STAY: &str =
+    "no linked site can take the stocks: their pieces cannot be sold until this server starts again";
 
 /// Time between two looks.
 const SHORT: Duration = Duration::from_millis(5);
@@ -114,7 +118,11 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
     for range in &shards {
         let shard = server.of(*range);
         // A new server announces its ranges before it has links.
-        while has_replacement && !give_stocks_away(&shard).await && begin.elapsed() < LEAVING {
+        while has_replacement && !give_stocks_away(&shard).await {
+            if begin.elapsed() >= LEAVING {
+                shard.borrow().reports.tell(Level::Warning, STOCKS_STAY);
+                break;
+            }
             tokio::time::sleep(QUIET).await;
         }
         hand_on(&shard).await;
