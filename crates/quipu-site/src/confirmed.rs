@@ -47,7 +47,7 @@ impl Site {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use quipu_crdt::wire;
     use quipu_store::{Frame, Replies};
 
@@ -56,7 +56,7 @@ mod tests {
     use crate::{Effect, Entry, Input, MemoryLog, Message, Now};
 
     /// A log of which a part is written.
-    struct Unwritten(MemoryLog, u64);
+    pub(crate) struct Unwritten(pub(crate) MemoryLog, pub(crate) u64);
 
     impl Log for Unwritten {
         fn begin(&self) -> u64 {

@@ -211,41 +211,16 @@ fn error(text: &str) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use quipu_crdt::Lattice;
-    use quipu_store::{FORMAT, Frame, Replies};
+    use quipu_store::{FORMAT, Replies};
 
     use super::*;
+    use crate::confirmed::tests::Unwritten;
     use crate::copies::tests::site;
-    use crate::log::Entry;
     use crate::{Input, MemoryLog};
-
-    /// A log that is on disk up to a position.
-    struct Syncing(MemoryLog, u64);
-
-    impl Log for Syncing {
-        fn begin(&self) -> u64 {
-            self.0.begin()
-        }
-
-        fn end(&self) -> u64 {
-            self.0.end()
-        }
-
-        fn synced(&self) -> u64 {
-            self.1
-        }
-
-        fn read(&mut self, position: u64) -> Option<Entry<'_>> {
-            self.0.read(position)
-        }
-
-        fn append(&mut self, frame: Frame, now: u64) {
-            self.0.append(frame, now);
-        }
-    }
 
     #[test]
     fn a_gift_is_not_sent_before_it_is_on_disk() {
-        let (mut paris, mut log, mut out) = (site("paris"), Syncing(MemoryLog::default(), 0), Vec::new());
+        let (mut paris, mut log, mut out) = (site("paris"), Unwritten(MemoryLog::default(), 0), Vec::new());
         assert_eq!(paris.link(&site("tokyo").hello(0, Vec::new())), Ok(true));
         paris.store.write_format(FORMAT);
         paris.store.set_folders(vec![7]);

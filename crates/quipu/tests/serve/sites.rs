@@ -133,13 +133,8 @@ fn change(site: &Site, round: usize) {
 
 /// Returns the allocated memory, in bytes.
 fn memory(site: &Site) -> u64 {
-    figure(site, "used_memory")
-}
-
-/// Returns a number of `INFO memory`.
-fn figure(site: &Site, name: &str) -> u64 {
     let info = site.client().call("INFO memory");
-    let used = info.split(&format!("{name}:")).nth(1).and_then(|rest| rest.split("\\r").next());
+    let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split("\\r").next());
     used.and_then(|used| used.parse().ok()).expect("INFO shows the memory")
 }
 
@@ -171,17 +166,21 @@ fn a_flush_empties_all_sites_and_their_memory() {
 fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     const MB: u64 = 1 << 20;
     let paris = Site::start("paris", "");
-    let empty = figure(&paris, "used_memory_rss");
+    // Asking the server would keep it busy.
+    let resident = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", paris.child.id())).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
+        line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
+    };
+    let empty = resident();
     let (mut client, value) = (paris.client(), "v".repeat(30_000));
     for key in 1000..4000 {
         client.send(format!("*3\r\n$3\r\nSET\r\n$4\r\n{key}\r\n$30000\r\n{value}\r\n").as_bytes());
         assert_eq!(client.reply(), "+OK");
     }
-    assert!(figure(&paris, "used_memory_rss") > empty + 80 * MB);
+    assert!(resident() > empty + 80 * MB);
     client.expect(&[("FLUSHALL", "+OK")]);
-    wait_for("the memory is returned", || {
-        (figure(&paris, "used_memory_rss") < empty + 40 * MB).then_some(())
-    });
+    wait_for("the memory is returned", || (resident() < empty + 40 * MB).then_some(()));
 }
 
 #[test]
