@@ -43,12 +43,13 @@ enum Work {
     Join,
 }
 
-const WORKS: [(&str, Work); 8] = [
+const WORKS: [(&str, Work); 9] = [
     ("FLUSHALL of 1,000,000 keys", Work::Command(&["FLUSHALL"])),
     ("DEL of a set with 1,000,000 members", Work::Command(&["DEL", "set"])),
     ("UNLINK of the same", Work::Command(&["UNLINK", "set"])),
     ("DEL of a hash with 1,000,000 fields", Work::Command(&["DEL", "hash"])),
     ("UNLINK of the same hash", Work::Command(&["UNLINK", "hash"])),
+    ("DEL of a hash with 1,000,000 counters", Work::Command(&["DEL", "counters"])),
     ("1,000,000 keys expire in one second", Work::Expire),
     ("the content is saved while it is written", Work::Save),
     ("the content is sent to a server that joins", Work::Join),
@@ -117,6 +118,9 @@ fn longest_wait(
                 Some(&"set") => {
                     client.send((0..MANY).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
                 }
+                Some(&"counters") => client.send(
+                    (0..MANY).map(|at| vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]),
+                ),
                 Some(_) => client
                     .send((0..MANY).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()])),
                 None => client.send((0..MANY).map(|at| vec!["SET".into(), number(at), "v".into()])),
