@@ -61,7 +61,7 @@
 //!   `types/sequence.rs`, `types/chunk.rs`, `types/chunks.rs`: the elements of lists and streams, and their form in memory.
 //!   `types/position.rs`, `types/id.rs`: their places.
 //! - `types/ids.rs`, `counted.rs`: steps of counters that count once.
-//! - `copy.rs`: copies of the content, made in pieces. `keyspace/moves.rs`: keys that a copy must take again.
+//! - `copy.rs`: copies of the content, made in pieces. `keyspace/moves.rs`: keys that a copy must restart.
 //! - `script.rs`, `script/`: scripts in Lua.
 //! - `commands/`: one file per group of commands. `output.rs`: replies.
 //! - `tests/concurrent.rs`: the result of every documented pair of concurrent commands. `store/tests.rs`: random

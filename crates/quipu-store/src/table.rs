@@ -72,7 +72,7 @@ impl<V> Table<V> {
         let hashes: SmallVec<[u64; 32]> = names.clone().map(|name| self.hasher.hash_one(name)).collect();
         // The names are compared in the last step.
         cells.extend(hashes.iter().map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)));
-        self.fetch(cells.iter().copied());
+        self.prefetch(cells.iter().copied());
         for (cell, name) in cells.iter_mut().zip(names) {
             if !self.is_at(*cell, name) {
                 *cell = self.find(name).unwrap_or(u32::MAX);
@@ -80,12 +80,12 @@ impl<V> Table<V> {
         }
     }
 
-    /// Brings entries into the cache. The loop is short, so the processor waits for all of them at the same time.
+    /// Loads entries into the cache. The loop is short, so the cache misses overlap.
     #[inline]
-    pub(crate) fn fetch(&self, cells: impl Iterator<Item = u32>) {
+    pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
         for cell in cells {
             if let Some(Some((_, value))) = self.entries.get(cell) {
-                // The value can be in another line of the cache than the name.
+                // The name and the value can be in different cache lines.
                 black_box(discriminant(value));
             }
         }

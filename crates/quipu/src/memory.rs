@@ -1,7 +1,7 @@
 //! The memory allocator of the programs. It counts, so that the server knows how much memory its content takes.
 //!
-//! The server frees large content in another thread. The allocator of glibc would then merge millions of free blocks under one lock,
-//! while all clients wait, and would keep the memory.
+//! The server frees large content in another thread. With glibc's allocator, clients would then wait while it merges millions of free
+//! blocks, and the process would not shrink.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(crate) fn allocated() -> u64 {
 
 /// Starts a thread that returns unused memory to the system. By itself, the allocator does that only while the program is busy.
 #[expect(clippy::disallowed_methods, reason = "the thread has nothing else to do")]
-pub(crate) fn keep_small() {
+pub(crate) fn spawn_purger() {
     std::thread::spawn(|| {
         loop {
             std::thread::sleep(RETURN_EVERY);

@@ -16,8 +16,8 @@ use crate::tally::{LIVES, Packed, Tally};
 /// Number of counters with pending steps among which one is searched.
 const LATEST: usize = 1024;
 
-/// Number of counters that are brought into the cache together before their steps get numbers.
-const FETCHED: usize = 32;
+/// Number of counters that are prefetched at a time before their steps get numbers.
+const PREFETCHED: usize = 32;
 
 impl Keyspace {
     /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
@@ -99,8 +99,8 @@ impl Keyspace {
     pub(crate) fn number_all_steps(&mut self, me: Life, mut known: u64, run: &mut Run) {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
-            if at.is_multiple_of(FETCHED) {
-                self.table.fetch(pending[at..].iter().take(FETCHED).map(|(cell, _)| *cell));
+            if at.is_multiple_of(PREFETCHED) {
+                self.table.prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(tallies) = self.contents.tallies_mut(short)

@@ -15,7 +15,7 @@ use crate::databases::{Places, key_at};
 use crate::deadlines::NEVER;
 use crate::keyspace::Keyspace;
 
-/// Bytes that count for a key which is written already. Finding its name takes about as long as writing that many.
+/// The cost of skipping a key that is already written, in bytes of a piece's limit.
 const SKIPPED: usize = 64;
 
 /// A save that has begun.
@@ -46,7 +46,7 @@ impl Store {
     }
 
     /// Returns a piece of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
-    /// is no save. A piece is shorter, or empty, where many keys are written already.
+    /// is no save. Skipped keys count towards the limit, so a piece can be shorter or empty.
     pub fn save_piece(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         let mut save = self.save.take()?;
         let (keys, mut skipped) = (save.removed.take(), 0);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_passes_few_keys_that_have_changed_and_no_new_ones() {
+    fn a_piece_skips_a_limited_number_of_keys() {
         let mut paris = store("paris", 1);
         let write =
             |store: &mut Store, keys| (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")));

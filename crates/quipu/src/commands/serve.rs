@@ -20,7 +20,7 @@ use quipu_server::{
 };
 
 use crate::exit::Exit;
-use crate::memory::{allocated, keep_small};
+use crate::memory::{allocated, spawn_purger};
 use crate::terminal::say;
 use file::Line;
 use http::HttpFlags;
@@ -269,7 +269,7 @@ impl ServeCommand {
                 at_start.write(Level::Notice, &introduction.text(ready));
             }
         };
-        keep_small();
+        spawn_purger();
         serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| match error {
             StartError::Unsaved { .. } => Exit::crash(error),
             _ => Exit::usage(error),
