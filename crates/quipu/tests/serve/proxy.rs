@@ -1,9 +1,16 @@
-//! A proxy whose connections can be cut.
+//! A proxy that behaves like a long-distance link: it has a delay and a bandwidth, and can be partitioned.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::{Duration, Instant};
+
+/// The size of one read.
+const CHUNK: usize = 16 << 10;
+
+/// The maximum number of chunks in flight in one direction. Beyond it, the sender blocks.
+const WINDOW: usize = 64;
 
 /// Forwards connections to a server, except while it is cut.
 pub(crate) struct Proxy {
@@ -19,6 +26,14 @@ struct State {
     /// True if the open connections drop what the server sends.
     is_mute: Arc<AtomicBool>,
     open: Vec<TcpStream>,
+    shape: Arc<Mutex<Shape>>,
+}
+
+/// The speed of each direction of each connection.
+#[derive(Clone, Copy, Default)]
+struct Shape {
+    delay: Duration,
+    bytes_per_second: Option<u32>,
 }
 
 impl Proxy {
@@ -34,6 +49,20 @@ impl Proxy {
             }
         });
         Self { port, state }
+    }
+
+    /// Starts a proxy for a server, with a one-way delay and a limited bandwidth.
+    pub(crate) fn slow(port: u16, delay_ms: u64, bytes_per_second: u32) -> Self {
+        let proxy = Self::start();
+        proxy.lead_to(port);
+        proxy.shape(delay_ms, Some(bytes_per_second));
+        proxy
+    }
+
+    /// Sets the one-way delay and the bandwidth, also of open connections.
+    pub(crate) fn shape(&self, delay_ms: u64, bytes_per_second: Option<u32>) {
+        let shape = Shape { delay: Duration::from_millis(delay_ms), bytes_per_second };
+        *self.state.lock().unwrap().shape.lock().unwrap() = shape;
     }
 
     pub(crate) fn lead_to(&self, port: u16) {
@@ -66,18 +95,35 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
         return Ok(());
     }
     let to = TcpStream::connect(("127.0.0.1", state.target))?;
+    from.set_nodelay(true)?;
+    to.set_nodelay(true)?;
     state.open.extend([from.try_clone()?, to.try_clone()?]);
-    pass(from.try_clone()?, to.try_clone()?, Arc::default());
-    pass(to, from, Arc::clone(&state.is_mute));
+    pass(from.try_clone()?, to.try_clone()?, Arc::default(), Arc::clone(&state.shape));
+    pass(to, from, Arc::clone(&state.is_mute), Arc::clone(&state.shape));
     Ok(())
 }
 
-fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>) {
+#[expect(clippy::disallowed_methods, reason = "servers run in real time")]
+fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: Arc<Mutex<Shape>>) {
+    let (sender, in_flight) = mpsc::sync_channel(WINDOW);
+    // Either end may close the connection at any time.
     std::thread::spawn(move || {
-        // Either end may close the connection at any time.
-        let mut bytes = [0; 8192];
+        let mut bytes = vec![0; CHUNK];
         while let Ok(length @ 1..) = from.read(&mut bytes) {
-            if !drops.load(Ordering::SeqCst) && to.write_all(&bytes[..length]).is_err() {
+            let Shape { delay, bytes_per_second } = *shape.lock().unwrap();
+            if let Some(rate) = bytes_per_second {
+                std::thread::sleep(Duration::from_secs_f64(length as f64 / f64::from(rate)));
+            }
+            let chunk = (Instant::now() + delay, bytes[..length].to_vec());
+            if !drops.load(Ordering::SeqCst) && sender.send(chunk).is_err() {
+                break;
+            }
+        }
+    });
+    std::thread::spawn(move || {
+        for (arrival, bytes) in in_flight {
+            std::thread::sleep(arrival.saturating_duration_since(Instant::now()));
+            if to.write_all(&bytes).is_err() {
                 break;
             }
         }
