@@ -3,6 +3,7 @@
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, VersionVector};
+use quipu_store::OLDEST;
 use serde_bytes::Bytes;
 
 use crate::Site;
@@ -64,19 +65,20 @@ impl Site {
         members.into_keys().map(|name| NodeName::new(&name)).filter(|name| *name != me).collect()
     }
 
-    /// Writes the newest format once every site can read it. Until then, each site can return to the previous release. A
+    /// Writes the newest format that every site can read. Until then, each site can return to the previous release. A
     /// member that is not linked could run that one by now.
     fn choose_format(&mut self, others: &[NodeName]) {
         let newest = self.settings.format;
-        let can_read = |name: &NodeName| {
-            self.peers.get(name).is_some_and(|peer| peer.is_linked() && peer.reads() >= newest)
+        let reads = |name: &NodeName| {
+            self.peers.get(name).filter(|peer| peer.is_linked()).map_or(OLDEST, Peer::reads)
         };
         // A site that is joining is linked, but no member yet.
         let joining = self.peers.iter().filter(|(name, peer)| peer.is_linked() && !others.contains(name));
         let all = others.iter().chain(joining.map(|(name, _)| name));
-        self.outdated = all.filter(|name| !can_read(name)).copied().collect();
-        if !self.is_loading() && self.outdated.is_empty() {
-            self.store.write_format(newest);
+        let common = all.clone().map(reads).fold(newest, u8::min);
+        self.outdated = all.filter(|name| reads(name) < newest).copied().collect();
+        if !self.is_loading() {
+            self.store.write_format(common);
         }
     }
 

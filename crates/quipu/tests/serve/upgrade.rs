@@ -3,7 +3,9 @@
 use std::ffi::OsStr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use crate::{Folder, Site, program, tool};
+use quipu_server::FORMAT;
+
+use crate::{Folder, Site, program, tool, wait_for};
 
 /// The last release with an older format. `cargo xtask test` builds it.
 const OLDER_FORMAT: &str = "quipu-a41cb8c";
@@ -58,7 +60,7 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
         }
     }
     for site in &sites {
-        site.client().until("INFO replication", |info| info.contains("format:5"));
+        wait_for("the newest format", || writes_format(site, FORMAT).then_some(()));
     }
     sites
 }
@@ -73,7 +75,9 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 #[ignore = "needs the release a41cb8c"]
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDER_FORMAT).into_os_string();
-    let mut sites = upgrade(&previous, |sites| assert!(!sites.iter().any(|site| writes_format(site, 5))));
+    let mut sites = upgrade(&previous, |sites| {
+        assert!(sites.iter().all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT)))
+    });
     // An older site is refused, and both operators hear why.
     let old = Site::start_as(&previous, "rome", &format!("--peer 127.0.0.1:{}", sites[0].port));
     old.until_reported("install the newer Quipu for rome");
