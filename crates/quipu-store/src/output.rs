@@ -43,6 +43,11 @@ pub trait Output {
     fn streams(&mut self, streams: usize);
     /// The beginning of one of the `streams`.
     fn stream(&mut self);
+    /// Returns true once the reply has exceeded the receiver's limit, and is discarded. A command whose reply is not bounded by
+    /// the size of its keys then stops.
+    fn is_full(&self) -> bool {
+        false
+    }
     /// A list of short texts, as the reply to `HELP` is.
     fn lines(&mut self, lines: &[&str]) {
         self.array(lines.len());
