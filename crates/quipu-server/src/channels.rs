@@ -7,9 +7,6 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::server::{Client, Server};
 
-/// Most bytes of messages that may wait for a slow client, as in Redis.
-const WAITING: usize = 32 << 20;
-
 /// A message to a client that is not a reply.
 #[derive(Clone, Debug)]
 pub(crate) enum Message {
@@ -58,13 +55,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Sends a message. Returns false if the client reads too slowly. It is then disconnected, as in Redis.
     pub(crate) fn send(&self, message: Message) -> bool {
-        let waiting = self.client.waiting.get() + message.size();
-        if waiting > WAITING {
-            self.client.killed.notify_one();
-            return false;
-        }
-        self.client.waiting.set(waiting);
-        self.messages.send(message).is_ok()
+        self.client.queue_message(message.size()) && self.messages.send(message).is_ok()
     }
 }
 
@@ -147,11 +138,22 @@ impl Channels {
 pub(crate) struct Subscriptions {
     names: BTreeSet<Vec<u8>>,
     patterns: BTreeSet<Vec<u8>>,
+    bytes: usize,
+}
+
+/// Returns the approximate memory of one subscription. Both the client and the server keep its name.
+const fn subscription_size(name: &[u8]) -> usize {
+    2 * name.len() + 192
 }
 
 impl Subscriptions {
     pub(crate) fn is_empty(&self) -> bool {
         self.names.is_empty() && self.patterns.is_empty()
+    }
+
+    /// Returns the approximate memory of all subscriptions.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Numbers of channels and of patterns.
@@ -165,6 +167,7 @@ impl Subscriptions {
 
     pub(crate) fn add(&mut self, server: &mut Server, is_pattern: bool, name: &[u8], outbox: &Outbox) {
         if self.of_kind(is_pattern).insert(name.to_vec()) {
+            self.bytes += subscription_size(name);
             server.channels.subscribe(is_pattern, name, outbox);
             server.note_subscribers(is_pattern, name);
         }
@@ -172,6 +175,7 @@ impl Subscriptions {
 
     pub(crate) fn remove(&mut self, server: &mut Server, is_pattern: bool, name: &[u8], client: u64) {
         if self.of_kind(is_pattern).remove(name) {
+            self.bytes -= subscription_size(name);
             server.channels.unsubscribe(is_pattern, name, client);
             server.note_subscribers(is_pattern, name);
         }
@@ -179,6 +183,7 @@ impl Subscriptions {
 
     /// Removes all subscriptions.
     pub(crate) fn end(&mut self, server: &mut Server, client: u64) {
+        self.bytes = 0;
         for is_pattern in [false, true] {
             for name in std::mem::take(self.of_kind(is_pattern)) {
                 server.channels.unsubscribe(is_pattern, &name, client);

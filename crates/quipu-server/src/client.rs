@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
+use crate::buffers::Buffer;
 use crate::channels::Outbox;
 use crate::commands::Known;
 use crate::goal::Goal;
@@ -21,11 +22,11 @@ use crate::limits::notice_absence;
 use crate::link::Way;
 use crate::outgoing::Outgoing;
 use crate::ranges::Touched;
-use crate::reports::Level;
 use crate::server::{Block, Client, Server};
 use crate::session::Session;
 use crate::shard::Handle;
 use crate::stream::{ReadEnd, open};
+use crate::tasks::isolate;
 use crate::turn::{OUTPUT, Stop, execute};
 use crate::{clock, link, metrics, script};
 
@@ -60,7 +61,7 @@ pub(crate) async fn serve(
     client: Rc<Client>,
 ) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    notice_absence(&socket)?;
+    notice_absence(&socket, server.borrow().tcp_keepalive)?;
     let acceptor = server.borrow().keys.acceptor.clone();
     let opened = tokio::select! {
         opened = open(socket, acceptor, is_encrypted) => opened,
@@ -76,14 +77,16 @@ pub(crate) async fn serve(
     let range = server.borrow().first();
     let mut session = Session::new(outbox, messages, is_open, range);
     let end = tokio::select! {
-        end = converse(&server, &mut session, &mut reader, &outgoing) => end,
+        end = isolate(converse(&server, &mut session, &mut reader, &outgoing)) => end.unwrap_or_else(|| {
+            server.borrow_mut().report_panic(&client);
+            Ok(End::Left)
+        }),
         () = client.killed.notified() => Ok(End::Left),
     };
     {
         let mut server = server.borrow_mut();
         session.reset(&mut server);
-        server.clients.remove(&client.id);
-        server.reports.tell(Level::Verbose, format!("client {} disconnected", client.id));
+        server.remove_client(&client);
     }
     let (end, Some(outgoing)) = (end?, Rc::into_inner(outgoing)) else { return Ok(()) };
     match end {
@@ -133,8 +136,9 @@ async fn converse(
 ) -> io::Result<End> {
     let (mut input, mut needed) = (Vec::with_capacity(INPUT_BEGIN), 1);
     loop {
+        session.client.idle_seconds.set(Some(0));
         let message = tokio::select! {
-            read = reader.read_buf(&mut input) => if read? == 0 {
+            read = read(reader, &mut input, needed, &session.client) => if read? == 0 {
                 // The client may still read.
                 outgoing.finish().await?;
                 return Ok(End::Left);
@@ -144,12 +148,18 @@ async fn converse(
             message = session.messages.recv() => message,
         };
         finish(session, reader, outgoing, &mut input).await?;
+        session.client.idle_seconds.set(None);
         if let Some(message) = message {
+            session.out.set_limit(server.borrow().reply_limit(&session.client));
             session.deliver(&message);
-            while session.out.bytes.len() < OUTPUT
+            while !session.out.has_reached(OUTPUT)
                 && let Ok(message) = session.messages.try_recv()
             {
                 session.deliver(&message);
+            }
+            if session.out.is_full() {
+                session.client.is_over_output_limit.set(true);
+                return Ok(End::Left);
             }
             outgoing.take(&mut session.out.bytes);
             finish(session, reader, outgoing, &mut input).await?;
@@ -191,6 +201,7 @@ pub(crate) async fn turn(
     loop {
         let stop = {
             let mut server = server.borrow_mut();
+            session.out.set_limit(outgoing.room(server.reply_limit(&session.client)));
             let (executed, stop) = execute(&mut server, session, &input[done..]);
             done += executed;
             server.stats.input += executed as u64;
@@ -204,8 +215,13 @@ pub(crate) async fn turn(
             input.drain(..done);
             input.shrink_to(INPUT);
             done = 0;
+            session.client.buffers.set(Buffer::Input, input.len());
         }
         match stop {
+            _ if session.out.is_full() => {
+                session.client.is_over_output_limit.set(true);
+                return Ok(None);
+            }
             Stop::Incomplete(more) => return Ok(Some(more)),
             Stop::Close => return Ok(None),
             Stop::Full => {
@@ -217,14 +233,17 @@ pub(crate) async fn turn(
                 yield_now().await;
                 let mut server = server.borrow_mut();
                 if session.continue_script(&mut server, &mut script) {
-                    session.hush(0);
+                    session.end_late_reply();
                     reply(&mut server, session, outgoing);
                     break;
                 }
             },
             Stop::Retry => {
+                let was_backlogged = server.borrow().is_backlogged.get();
                 finish(session, reader, outgoing, input).await?;
-                hold(server, reader, input).await?;
+                if !was_backlogged || server.borrow().is_backlogged.get() {
+                    hold(server, &session.client, reader, input).await?;
+                }
                 server.borrow_mut().set_time(clock::wall());
             }
             Stop::Wait(goal, millis) => {
@@ -265,7 +284,7 @@ fn answer(server: &mut Server, session: &mut Session, goal: &Goal, block: Block)
     if session.asked.is_some() {
         session.end_request(server, goal);
     }
-    session.hush(0);
+    session.end_late_reply();
     server.saves.opened.take()
 }
 
@@ -299,6 +318,7 @@ fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
         server.stats.output += session.out.bytes.len() as u64;
         outgoing.take(&mut session.out.bytes);
         server.reply(outgoing, session.wrote);
+        server.enforce_budget();
     }
 }
 
@@ -327,6 +347,7 @@ fn reply_for_several(server: &mut Server, session: &mut Session, outgoing: &Rc<O
     session.wrote = wrote;
     if has_replies {
         outgoing.release();
+        server.enforce_budget();
     }
 }
 
@@ -343,7 +364,7 @@ async fn finish(
     }
     let most = if session.is_authorized { COMMAND } else { INPUT };
     let read = async {
-        match read_ahead(reader, input, most).await {
+        match read_ahead(reader, input, most, &session.client).await {
             // The client may still read.
             Ok(()) => pending().await,
             Err(error) => error,
@@ -355,19 +376,24 @@ async fn finish(
     }
 }
 
-/// Waits while a script or `CLIENT PAUSE` holds up a command. Returns an error if the client disconnects.
-async fn hold(server: &Rc<Handle>, reader: &mut ReadEnd, input: &mut Vec<u8>) -> io::Result<()> {
-    let (pause, has_script) = {
+/// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Returns an error if the client disconnects.
+async fn hold(
+    server: &Rc<Handle>,
+    client: &Client,
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+) -> io::Result<()> {
+    let (pause, has_script, backlog_cleared) = {
         let server = server.borrow();
-        (server.pause.clone(), server.has_script())
+        (server.pause.clone(), server.has_script(), Rc::clone(&server.backlog_cleared))
     };
     let Some(pause) = pause.filter(|_| !has_script) else {
-        sleep(script::PAUSE).await;
+        tokio::select! { () = sleep(script::PAUSE) => {}, () = backlog_cleared.notified() => {} }
         return Ok(());
     };
     tokio::select! {
         () = pause.over() => Ok(()),
-        read = read_ahead(reader, input, INPUT) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
+        read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
     }
 }
 
@@ -410,18 +436,40 @@ async fn wait(
     tokio::select! {
         biased;
         // A client that has gone takes no element.
-        read = read_ahead(reader, input, INPUT) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
+        read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
         () = over => Ok(()),
         () = patience => Ok(()),
     }
 }
 
 /// Keeps reading until the client sends no more. Pauses for ever once the input has the size `most`.
-async fn read_ahead(reader: &mut ReadEnd, input: &mut Vec<u8>, most: usize) -> io::Result<()> {
+async fn read_ahead(
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+    most: usize,
+    client: &Client,
+) -> io::Result<()> {
     while input.len() < most {
-        if reader.read_buf(input).await? == 0 {
+        if read(reader, input, most, client).await? == 0 {
             return Ok(());
         }
     }
     pending().await
+}
+
+/// Reads once. A large buffer grows towards the size `needed` in smaller steps than a `Vec` takes by itself.
+async fn read(
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+    needed: usize,
+    client: &Client,
+) -> io::Result<usize> {
+    let length = input.len();
+    if length == input.capacity() && length >= INPUT {
+        let more = needed.saturating_sub(length).clamp(length / 4, length);
+        input.try_reserve_exact(more).map_err(|_| io::ErrorKind::OutOfMemory)?;
+    }
+    let count = reader.read_buf(input).await?;
+    client.buffers.set(Buffer::Input, input.len());
+    Ok(count)
 }

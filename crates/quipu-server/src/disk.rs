@@ -6,30 +6,26 @@
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
 //! therefore appends to the log itself while the threads have nothing to do.
 
+mod worker;
+
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread::{JoinHandle, spawn};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use quipu_site::folder::{Synced, Writer};
+use quipu_site::folder::Writer;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::clock::instant;
+use self::worker::Worker;
 use crate::config::Fsync;
 use crate::files::Folder;
 use crate::housekeeping::{Chore, Housekeeper};
-
-/// Delay before a failed write is tried again.
-const RETRY: Duration = Duration::from_secs(1);
+use crate::tasks::spawn_thread;
 
 /// Time for which a server that stops waits for a disk that refuses writes.
 const PATIENCE: Duration = Duration::from_secs(4);
-
-/// Interval of syncs with `--fsync everysec`.
-const SYNC_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval at which the thread looks whether a sync is due. With `--fsync always`, changes of other sites also wait this
 /// long for a sync, because their authors have them on disk.
@@ -37,12 +33,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Most bytes that the main thread writes itself.
 const SHORT: usize = 256 << 10;
-
-/// Number of unsynced bytes at which a sync begins in any case. They are kept in memory.
-const SYNC_AFTER: u64 = 8 << 20;
-
-/// Number of unsynced bytes at which writing waits for the sync.
-const MOST_UNSYNCED: u64 = 64 << 20;
 
 /// Most parts of a copy that may wait for the disk.
 const PARTS: u64 = 4;
@@ -96,6 +86,11 @@ pub(crate) struct State {
     /// Number of parts of the copy that wait for the disk.
     pub(crate) parts: AtomicU64,
     problem: Mutex<Option<String>>,
+    /// Errors that the operator was not told about yet, and the number of all errors.
+    warnings: Mutex<Vec<String>>,
+    errors: AtomicU64,
+    /// True from [`Disk::sync_once`] until the thread begins that sync.
+    has_sync_request: AtomicBool,
     /// True while there is a problem.
     has_problem: AtomicBool,
     /// Number of jobs that are not done, and of syncs that are running.
@@ -116,6 +111,15 @@ impl State {
         self.synced.store(writer.synced(), Ordering::Relaxed);
         self.memory.store(writer.memory() as u64, Ordering::Relaxed);
         result
+    }
+
+    /// Counts an error, and queues a message for the operator unless it is queued already.
+    pub(crate) fn warn(&self, text: String) {
+        self.errors.fetch_add(1, Ordering::Relaxed);
+        let mut warnings = lock(&self.warnings);
+        if !warnings.contains(&text) {
+            warnings.push(text);
+        }
     }
 
     /// Notes which files the log has.
@@ -141,9 +145,9 @@ impl Disk {
         if let Some(problem) = problem {
             worker.set_problem(Some(problem.to_string()));
         }
-        spawn(move || worker.run(&inbox));
+        spawn_thread(move || worker.run(&inbox));
         let housekeeper = Housekeeper::new(folder, copy, Arc::clone(&state), jobs.clone());
-        spawn(move || housekeeper.run(&chore));
+        spawn_thread(move || housekeeper.run(&chore));
         let disk = Self { jobs, chores, state, progress, fsync };
         if problem.is_some() {
             // The thread repeats what has failed.
@@ -178,6 +182,31 @@ impl Disk {
     pub(crate) fn sync(&self) {
         // Nobody waits for the confirmation.
         self.send(Job::Sync(channel().0));
+    }
+
+    /// Does the same, unless such a request is waiting.
+    pub(crate) fn sync_once(&self) {
+        if !self.state.has_sync_request.swap(true, Ordering::Relaxed) {
+            self.sync();
+        }
+    }
+
+    /// Syncs everything, and blocks the thread until that is done or the time is over.
+    pub(crate) fn wait_for_sync(&self, timeout: Duration) {
+        let (done, wait) = channel();
+        self.send(Job::Sync(done));
+        // The sync continues after a timeout, and the replies still wait for it.
+        let _ = wait.recv_timeout(timeout);
+    }
+
+    /// Takes the messages about errors for the operator.
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut lock(&self.state.warnings))
+    }
+
+    /// Returns the number of errors since the start.
+    pub(crate) fn errors(&self) -> u64 {
+        self.state.errors.load(Ordering::Relaxed)
     }
 
     fn send(&self, job: Job) {
@@ -292,166 +321,12 @@ impl State {
             ended: AtomicU64::default(),
             parts: AtomicU64::default(),
             problem: Mutex::default(),
+            warnings: Mutex::default(),
+            errors: AtomicU64::default(),
+            has_sync_request: AtomicBool::default(),
             has_problem: AtomicBool::default(),
             busy: AtomicU64::default(),
             tell,
         }
-    }
-}
-
-/// The thread that writes the log.
-struct Worker {
-    state: Arc<State>,
-    fsync: Fsync,
-    /// The time at which the latest sync began.
-    synced: Instant,
-    /// True if a client waits for a sync.
-    is_urgent: bool,
-    /// True if the file was full before the latest write.
-    was_full: bool,
-    /// A sync in a thread of its own, so that the log can be written meanwhile.
-    syncing: Option<JoinHandle<Synced>>,
-}
-
-impl Worker {
-    fn new(state: Arc<State>, fsync: Fsync) -> Self {
-        Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
-    }
-
-    fn run(mut self, inbox: &Receiver<Job>) {
-        loop {
-            let first = match inbox.recv_timeout(LOOK_EVERY) {
-                Ok(job) => Some(job),
-                Err(RecvTimeoutError::Timeout) => None,
-                Err(RecvTimeoutError::Disconnected) => break,
-            };
-            // All waiting records are written with one write and one sync.
-            let (mut waiting, mut jobs) = (Vec::new(), 0);
-            for job in first.into_iter().chain(inbox.try_iter()) {
-                jobs += 1;
-                match job {
-                    Job::Append(records, is_urgent) => {
-                        self.state.write(|writer| writer.add(&records));
-                        self.is_urgent |= is_urgent;
-                    }
-                    Job::Sync(done) => waiting.push(done),
-                }
-            }
-            self.work(!waiting.is_empty());
-            // The receiver is gone if the server was stopped a second time.
-            for done in waiting {
-                let _ = done.send(());
-            }
-            self.state.busy.fetch_sub(jobs, Ordering::Release);
-        }
-    }
-
-    /// Writes what was added, and syncs it if that is due or `is_asked`.
-    fn work(&mut self, is_asked: bool) {
-        self.end_sync(self.unsynced() >= MOST_UNSYNCED);
-        self.prepare_next_file();
-        self.insist(|worker| worker.state.write(Writer::write));
-        self.state.note_logs();
-        let unsynced = self.unsynced();
-        let since = self.synced.elapsed();
-        if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {
-            // Changes of other sites are confirmed to them before they are synced.
-            self.state.tell.send_modify(|_| {});
-        }
-        match self.fsync {
-            _ if is_asked => self.insist(Self::sync),
-            Fsync::Always if unsynced > 0 && (self.is_urgent || since >= LOOK_EVERY) => {
-                self.insist(Self::sync);
-            }
-            Fsync::Everysec if unsynced > 0 && since >= SYNC_EVERY => self.sync_beside(),
-            _ if unsynced >= SYNC_AFTER => self.sync_beside(),
-            _ => {}
-        }
-        if self.fsync != Fsync::Always || self.unsynced() == 0 {
-            self.confirm();
-        }
-    }
-
-    /// Syncs a full file beside further writes, once. Clients wait for the sync that ends the file, which is then short.
-    fn prepare_next_file(&mut self) {
-        let is_full = self.state.write(|writer| writer.is_file_full());
-        if is_full && !self.was_full && self.fsync != Fsync::Always {
-            self.sync_beside();
-        }
-        self.was_full = is_full;
-    }
-
-    /// Returns the number of bytes that were written and not synced.
-    fn unsynced(&self) -> u64 {
-        self.end() - self.state.synced.load(Ordering::Relaxed)
-    }
-
-    fn end(&self) -> u64 {
-        self.state.written.load(Ordering::Relaxed)
-    }
-
-    /// Tells the clients that wait how much is as durable as configured.
-    fn confirm(&mut self) {
-        self.is_urgent = false;
-        let new =
-            Progress { done: self.end(), synced: self.state.synced.load(Ordering::Relaxed), is_stuck: false };
-        self.state.tell.send_if_modified(|progress| std::mem::replace(progress, new) != new);
-    }
-
-    /// Syncs everything that was written. If that fails, it is written again to a new file.
-    fn sync(&mut self) -> io::Result<()> {
-        self.end_sync(true);
-        self.synced = instant();
-        if let Some(sync) = self.state.write(Writer::begin_sync) {
-            // The main thread may write meanwhile.
-            let synced = sync.run();
-            self.note(synced);
-        }
-        self.state.write(Writer::write)
-    }
-
-    /// Begins a sync, unless one is running.
-    fn sync_beside(&mut self) {
-        let Some(sync) = self.state.write(Writer::begin_sync) else { return };
-        self.synced = instant();
-        let state = Arc::clone(&self.state);
-        state.busy.fetch_add(1, Ordering::Relaxed);
-        self.syncing = Some(spawn(move || {
-            let synced = sync.run();
-            state.busy.fetch_sub(1, Ordering::Relaxed);
-            synced
-        }));
-    }
-
-    /// Notes the result of the running sync, if it has ended or `is_needed`.
-    fn end_sync(&mut self, is_needed: bool) {
-        if let Some(syncing) = self.syncing.take_if(|syncing| is_needed || syncing.is_finished()) {
-            let synced = syncing.join().expect("a sync does not panic");
-            self.note(synced);
-        }
-    }
-
-    /// Notes the result of a sync. After an error, the next write begins a new file.
-    fn note(&self, synced: Synced) {
-        self.state.write(|writer| _ = writer.end_sync(synced));
-    }
-
-    /// Retries until the work succeeds, and reports the error meanwhile.
-    #[expect(clippy::disallowed_methods, reason = "the disk's thread has nothing else to do")]
-    fn insist(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
-        while let Err(error) = work(self) {
-            self.set_problem(Some(error.to_string()));
-            self.state.tell.send_modify(|progress| progress.is_stuck = true);
-            std::thread::sleep(RETRY);
-        }
-        if self.state.has_problem.load(Ordering::Relaxed) {
-            self.set_problem(None);
-            self.state.tell.send_modify(|progress| progress.is_stuck = false);
-        }
-    }
-
-    fn set_problem(&self, problem: Option<String>) {
-        self.state.has_problem.store(problem.is_some(), Ordering::Relaxed);
-        *lock(&self.state.problem) = problem;
     }
 }

@@ -113,10 +113,11 @@ impl Server {
         }
     }
 
-    /// A server that only reads the log of the sites keeps what they have.
+    /// A server that only reads the log of the sites keeps what they have. The buffers of clients have their own limit: if they
+    /// counted here, one slow reader would evict keys at all sites.
     fn is_over(&self) -> bool {
         let most = if self.site.only_reads() { 0 } else { self.config.max_memory };
-        most > 0 && used_memory(self) > most
+        most > 0 && used_memory(self).saturating_sub(self.budget.total()) > most
     }
 
     fn evict(&mut self) -> Room {

@@ -1,5 +1,7 @@
 //! The memory of the server, by its use.
 
+use rustix::process::{Resource, getrlimit};
+
 use crate::server::Server;
 
 /// The memory of the process, in bytes.
@@ -10,7 +12,7 @@ pub(crate) struct Footprint {
     pub(crate) peak: u64,
     /// Memory that was allocated before the content was read.
     pub(crate) startup: u64,
-    /// Input that is not executed yet, and messages that are not sent yet.
+    /// The buffers of clients, and messages that are not sent yet.
     pub(crate) clients: u64,
     /// Messages to other sites.
     pub(crate) links: u64,
@@ -24,7 +26,7 @@ impl Footprint {
     pub(crate) fn of(server: &Server) -> Self {
         let (allocated, used) = (allocated(server), used_memory(server));
         let clients =
-            server.clients.values().map(|client| (client.input.get() + client.waiting.get()) as u64);
+            server.clients.values().map(|client| (client.buffers.total() + client.waiting.get()) as u64);
         Self {
             allocated,
             used,
@@ -90,4 +92,16 @@ pub(crate) fn of_machine() -> u64 {
         .lines()
         .find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
     kilobytes.unwrap_or(0) * 1024
+}
+
+/// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its address space. Returns
+/// 0 if the system reports none of them.
+pub(crate) fn available_memory() -> u64 {
+    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
+    let groups = read("/proc/self/cgroup");
+    let own = groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default();
+    let files = [&format!("{own}/memory.max"), "memory.max", "memory/memory.limit_in_bytes"];
+    let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
+    let others = [Some(of_machine()), getrlimit(Resource::As).current];
+    of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
 }

@@ -40,11 +40,13 @@ pub(crate) struct Housekeeper {
     /// The time of the latest note, and the position up to which the log was synced at the latest look.
     noted: Instant,
     seen: u64,
+    /// True if the latest note failed, which was reported.
+    has_failed: bool,
 }
 
 impl Housekeeper {
     pub(crate) fn new(folder: Folder, copy: Option<u64>, state: Arc<State>, log: Sender<Job>) -> Self {
-        Self { keeper: Keeper::new(folder, copy), state, log, noted: instant(), seen: 0 }
+        Self { keeper: Keeper::new(folder, copy), state, log, noted: instant(), seen: 0, has_failed: false }
     }
 
     pub(crate) fn run(mut self, inbox: &Receiver<Chore>) {
@@ -80,6 +82,11 @@ impl Housekeeper {
                     self.state.copied.store(position + 1, Ordering::Relaxed);
                     self.note();
                 }
+                if let Some(error) = self.keeper.take_error() {
+                    self.state.warn(format!(
+                        "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
+                    ));
+                }
                 self.state.ended.store(position + 1, Ordering::Relaxed);
             }
             Chore::DropBefore(position) => {
@@ -109,7 +116,12 @@ impl Housekeeper {
     fn note(&mut self) {
         let (logs, synced) = self.state.write(|writer| (writer.logs().to_vec(), writer.synced()));
         self.noted = instant();
-        let _ = self.beside_the_log(|keeper| keeper.note(&logs, synced));
+        let result = self.beside_the_log(|keeper| keeper.note(&logs, synced));
+        if !std::mem::replace(&mut self.has_failed, result.is_err())
+            && let Err(error) = result
+        {
+            self.state.warn(format!("the data directory's manifest cannot be updated: {error}"));
+        }
     }
 
     /// Does something that syncs. A write to the log could wait for it, so the main thread does not write meanwhile.

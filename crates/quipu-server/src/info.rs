@@ -6,6 +6,7 @@ use quipu_crdt::NodeName;
 use quipu_site::Log;
 use quipu_store::{DATABASES, Output};
 
+use crate::buffers::Buffer;
 use crate::clock::steady;
 use crate::commands::redirect;
 use crate::footprint::{Footprint, of_machine};
@@ -158,6 +159,7 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
             ("used_memory_dataset", memory.content()),
             ("allocator_allocated", memory.allocated),
             ("mem_clients_normal", memory.clients),
+            ("mem_not_counted_for_evict", server.budget.total()),
             ("mem_clients_slaves", memory.links),
             ("mem_aof_buffer", memory.log),
             ("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated)),
@@ -178,6 +180,7 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
             ("loading", server.site.is_loading().into()),
             ("log_bytes", bytes),
             ("log_bytes_not_written", disk.sent() - disk.written()),
+            ("disk_errors", disk.errors()),
             ("aof_enabled", 1),
             ("aof_rewrite_in_progress", copies),
             ("aof_current_size", bytes),
@@ -189,11 +192,10 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
         ],
     )?;
     let problem = disk.problem();
-    let status = if problem.is_some() { "err" } else { "ok" };
-    for name in ["aof_last_write_status", "aof_last_bgrewrite_status"] {
-        write!(text, "{name}:{status}\r\n")?;
-    }
-    let saved = if server.saves.problem.is_some() { "err" } else { "ok" };
+    let status = |has_failed| if has_failed { "err" } else { "ok" };
+    write!(text, "aof_last_write_status:{}\r\n", status(problem.is_some()))?;
+    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(disk.copied() < disk.ended()))?;
+    let saved = status(server.saves.problem.is_some());
     write!(text, "rdb_last_bgsave_status:{saved}\r\nlog_problem:{}\r\n", problem.unwrap_or_default())
 }
 
@@ -215,6 +217,8 @@ fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
             ("rejected_connections", refused),
             ("expired_keys", lookups.expired),
             ("evicted_keys", lookups.evicted),
+            ("evicted_clients", server.stats.evicted_clients),
+            ("client_output_buffer_limit_disconnections", server.stats.output_limit_disconnections),
             ("keyspace_hits", lookups.found),
             ("keyspace_misses", lookups.missed),
             ("pubsub_channels", server.channels.names().count() as u64),
@@ -260,6 +264,13 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
             now - peer.heard().min(now),
             peer.reads(),
             u8::from(server.links.get(&name).is_some_and(|link| link.is_encrypted)),
+        )?;
+    }
+    let lag = end - server.log.begin();
+    for (index, name) in (server.site.peers().count()..).zip(server.site.absent_since_start()) {
+        write!(
+            text,
+            "peer{index}:name={name},link=down,lag_bytes={lag},last_heard_ms=-1,reads_format=0,tls=0\r\n"
         )?;
     }
     Ok(())
@@ -316,6 +327,8 @@ pub(crate) fn client(server: &Server, client: &Client) -> String {
         ('P', names + patterns > 0),
         ('x', queued.is_some()),
         ('b', client.block.get() != Block::None),
+        ('e', client.buffers.is_protected.get()),
+        ('T', client.is_no_touch.get()),
         ('t', mode.is_some()),
         ('R', mode.is_some_and(|mode| mode.is_broken)),
         ('B', mode.is_some_and(|mode| mode.scope.has_prefixes())),
@@ -323,7 +336,7 @@ pub(crate) fn client(server: &Server, client: &Client) -> String {
     let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
     format!(
         "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
-         qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={} user={} redir={} \
+         qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={} \
          resp={} lib-name={} lib-ver={}\n",
         client.id,
         client.address,
@@ -334,6 +347,9 @@ pub(crate) fn client(server: &Server, client: &Client) -> String {
         if flags.is_empty() { "N" } else { &flags },
         queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
         client.input.get(),
+        client.buffers.get(Buffer::Transaction),
+        client.buffers.get(Buffer::Output) + client.waiting.get(),
+        client.buffers.total() + client.waiting.get(),
         client.command.get(),
         client.user.borrow(),
         redirect(mode),

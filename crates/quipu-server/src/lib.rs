@@ -48,6 +48,7 @@
 //! # Code map
 //! - `client.rs`, `session.rs`, `resp.rs`: one client's connection, its state, and the Redis protocol. `turn.rs`: the
 //!   execution of its input. `outgoing.rs`: replies that wait for the log. `goal.rs`: commands that wait for sites.
+//! - `buffers.rs`: limits on the memory of clients. `backlog.rs`: writes that wait for the disk.
 //! - `listen.rs`, `stream.rs`, `tls.rs`: new connections, plain or encrypted, and their certificates.
 //! - `script.rs`: scripts that take long. `pause.rs`: `CLIENT PAUSE`. `eviction.rs`: making room when memory is full.
 //! - `commands/`: commands about the server, one file per group. `info.rs`: `INFO`. `metrics.rs`: metrics. `config.rs`: settings.
@@ -70,7 +71,9 @@
 //! The tests of whole servers are in `crates/quipu/tests/serve`.
 
 mod acl;
+mod backlog;
 mod blocking;
+mod buffers;
 mod channels;
 mod client;
 mod clock;
@@ -146,7 +149,7 @@ pub use reports::Level;
 use reports::Reports;
 use server::Server;
 use shard::Handle;
-use tasks::spawn;
+use tasks::{essential, spawn};
 pub use tls::{Need, Tls, connect, unreadable};
 
 /// Interval of the periodic work.
@@ -382,29 +385,29 @@ async fn run(
     ready(&Ready { site, port, others, notes, http });
     let server = Handle::new(server);
     for (listener, is_encrypted) in listeners {
-        spawn(listen::accept_all(Rc::clone(&server), listener, is_encrypted));
+        spawn(essential(listen::accept_all(Rc::clone(&server), listener, is_encrypted)));
     }
     for entrance in entrances {
-        spawn(entrance.accept_all(Rc::clone(&server)));
+        spawn(essential(entrance.accept_all(Rc::clone(&server))));
     }
     for (range, addresses) in begun {
         start::begin(&server, range, addresses);
     }
-    spawn(tls::watch_files(Rc::clone(&server)));
-    spawn(ranges::relay_all(Rc::clone(&server)));
-    spawn(ranges::follow_wishes(Rc::clone(&server)));
+    spawn(essential(tls::watch_files(Rc::clone(&server))));
+    spawn(essential(ranges::relay_all(Rc::clone(&server))));
+    spawn(essential(ranges::follow_wishes(Rc::clone(&server))));
     stop::wait(&server, signal).await
 }
 
 /// Begins the work of a shard that follows from time and from what clients do.
 fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>) {
-    spawn_local(commit_all(Rc::clone(server)));
-    spawn_local(release_all(Rc::clone(server)));
-    spawn(tick_all(Rc::clone(server)));
-    spawn(eviction::make_room(Rc::clone(server)));
-    spawn(moving::save_all(Rc::clone(server)));
-    spawn(journal::serve(Rc::clone(server)));
-    spawn(link::dial_all(Rc::clone(server), addresses));
+    spawn_local(essential(commit_all(Rc::clone(server))));
+    spawn_local(essential(release_all(Rc::clone(server))));
+    spawn(essential(tick_all(Rc::clone(server))));
+    spawn(essential(eviction::make_room(Rc::clone(server))));
+    spawn(essential(moving::save_all(Rc::clone(server))));
+    spawn(essential(journal::serve(Rc::clone(server))));
+    spawn(essential(link::dial_all(Rc::clone(server), addresses)));
 }
 
 /// Commits the changes of each turn as one frame, and makes copies in pieces.
@@ -437,6 +440,7 @@ async fn release_all(server: Rc<Handle>) {
     while progress.changed().await.is_ok() {
         let mut server = server.borrow_mut();
         server.release();
+        server.update_backlog();
         if server.site.is_copying() {
             server.changed.notify_one();
         }

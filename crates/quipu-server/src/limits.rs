@@ -1,4 +1,4 @@
-//! Limits: open files, connections whose other end is gone, and commands in a second.
+//! Limits: open files, idle and dead connections, and commands in a second.
 
 use std::io;
 use std::time::Duration;
@@ -7,17 +7,14 @@ use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepid
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
-use crate::server::Client;
+use crate::reports::Level;
+use crate::server::{Client, Server};
 
 /// Files that the server needs beside the connections of clients: the log, copies, and links to other sites.
 const OWN: u64 = 200;
 
-/// Time without input after which the system asks whether a client is still there. As in Redis.
-const IDLE: Duration = Duration::from_mins(5);
-
-/// Number of such questions, and the time between them, after which the connection ends.
-const QUESTIONS: u32 = 3;
-const BETWEEN: Duration = Duration::from_secs(100);
+/// The number of unanswered keepalive probes after which a connection ends. As in Redis.
+const PROBES: u16 = 3;
 
 /// Raises the limit of open files as far as this many clients need it. Returns the number of clients for which it
 /// suffices. Without free files the server could neither write its log nor link to other sites.
@@ -46,12 +43,45 @@ impl Client {
     }
 }
 
-/// Ends a connection some time after its other end has disappeared without a word.
-pub(crate) fn notice_absence(socket: &TcpStream) -> io::Result<()> {
+impl Server {
+    /// Enforces the setting `timeout`. The caller repeats this once a second. Subscribers and monitors may stay silent.
+    pub(crate) fn close_idle_clients(&self) {
+        for client in self.clients.values() {
+            let Some(seconds) = client.idle_seconds.get() else { continue };
+            client.idle_seconds.set(Some(seconds.saturating_add(1)));
+            let state = client.state.get();
+            let listens = || {
+                state.names + state.patterns > 0 || self.monitors.iter().any(|it| it.client.id == client.id)
+            };
+            if self.idle_timeout > 0 && seconds >= self.idle_timeout && !listens() {
+                client.killed.notify_one();
+            }
+        }
+    }
+
+    /// Reports a bug that a client's command has run into.
+    pub(crate) fn report_panic(&mut self, client: &Client) {
+        self.stats.panics += 1;
+        self.site.store.select_all();
+        let (id, command) = (client.id, client.command.get());
+        let text = format!(
+            "client {id} is disconnected: `{command}` panicked and may be incomplete; please report this bug"
+        );
+        self.reports.tell(Level::Warning, text);
+    }
+}
+
+/// Enables TCP keepalive, which ends a connection whose other end has disappeared. It begins after `seconds`, unless that is 0.
+pub(crate) fn notice_absence(socket: &TcpStream, seconds: u16) -> io::Result<()> {
+    if seconds == 0 {
+        return Ok(());
+    }
+    // Linux accepts no longer time.
+    let seconds = seconds.min(i16::MAX.unsigned_abs());
     set_socket_keepalive(socket, true)?;
-    set_tcp_keepidle(socket, IDLE)?;
-    set_tcp_keepintvl(socket, BETWEEN)?;
-    Ok(set_tcp_keepcnt(socket, QUESTIONS)?)
+    set_tcp_keepidle(socket, Duration::from_secs(seconds.into()))?;
+    set_tcp_keepintvl(socket, Duration::from_secs((seconds / PROBES).max(1).into()))?;
+    Ok(set_tcp_keepcnt(socket, PROBES.into())?)
 }
 
 #[cfg(test)]
@@ -77,8 +107,8 @@ mod tests {
     async fn the_system_looks_for_clients_that_are_gone() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        notice_absence(&socket).unwrap();
+        notice_absence(&socket, 300).unwrap();
         assert!(socket_keepalive(&socket).unwrap());
-        assert_eq!(tcp_keepidle(&socket).unwrap(), IDLE);
+        assert_eq!(tcp_keepidle(&socket).unwrap(), Duration::from_mins(5));
     }
 }

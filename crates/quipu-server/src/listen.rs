@@ -9,6 +9,7 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 use crate::acl::DEFAULT;
+use crate::buffers::Buffers;
 use crate::reports::Level;
 use crate::server::Client;
 use crate::shard::Handle;
@@ -112,6 +113,7 @@ pub(crate) fn admit(
         since,
         user: DEFAULT.to_owned().into(),
         heard: since.into(),
+        buffers: Buffers::new(&server.budget),
         ..Client::default()
     };
     let client = Rc::new(client);

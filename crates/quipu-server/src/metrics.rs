@@ -85,10 +85,30 @@ pub(crate) fn text(server: &mut Server) -> String {
     );
     let time: f64 = processor_time("thread-self").iter().sum();
     let _ = writeln!(text, "quipu_main_thread_seconds_total {time:.2}");
+    faults(server, &mut text);
     calls(server, &mut text);
     durations(server, &mut text);
     links(server, &mut text);
     text
+}
+
+/// Writes the counters of events that also leave a warning in the log.
+fn faults(server: &Server, text: &mut String) {
+    let stats = &server.stats;
+    let disk_errors = server.sum(|shard| shard.log.disk().errors());
+    for (name, help, value) in [
+        ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", stats.evicted_clients),
+        (
+            "quipu_output_limit_disconnections_total",
+            "Clients disconnected at client-output-buffer-limit",
+            stats.output_limit_disconnections,
+        ),
+        ("quipu_disk_errors_total", "Failed writes, syncs and snapshots", disk_errors),
+        ("quipu_panics_total", "Commands that panicked", stats.panics),
+    ] {
+        head(text, name, "counter", help);
+        let _ = writeln!(text, "{name} {value}");
+    }
 }
 
 /// Writes the state of the other sites, and of the log that all share.

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use quipu_site::Log;
 use tokio::sync::Notify;
 
+use crate::buffers::Buffer;
 use crate::channels::{Message, Outbox};
 use crate::config::Fsync;
 use crate::server::Server;
@@ -18,10 +19,18 @@ use crate::stream::WriteEnd;
 /// Most room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
 const ROOM: usize = 16 << 10;
 
+/// The size from which waiting replies give up their spare capacity, which no limit counts.
+const LARGE: usize = 2 << 20;
+
+/// The maximum size of the replies to one HTTP request. Their conversion to JSON takes several times as much.
+const MAX_IN_MEMORY: usize = 256 << 20;
+
 /// The sending half of a client's connection.
 pub(crate) struct Outgoing {
     socket: WriteEnd,
     bytes: RefCell<Vec<u8>>,
+    /// The number of `bytes` that were sent. Removing them after each write would move a large reply again and again.
+    sent: Cell<usize>,
     /// Number of logs that the bytes wait for.
     holds: Cell<usize>,
     released: Notify,
@@ -40,7 +49,7 @@ pub(crate) struct Held {
 impl Outgoing {
     pub(crate) fn new(socket: WriteEnd, outbox: Outbox) -> Self {
         let (bytes, holds) = (RefCell::default(), Cell::default());
-        Self { socket, bytes, holds, released: Notify::new(), outbox }
+        Self { socket, bytes, sent: Cell::new(0), holds, released: Notify::new(), outbox }
     }
 
     /// Returns the socket, for a connection that turns out to be a link.
@@ -51,6 +60,12 @@ impl Outgoing {
     /// Takes what was sent to [memory](WriteEnd::Memory).
     pub(crate) fn take_sent(&self) -> Vec<u8> {
         if let WriteEnd::Memory(sent) = &self.socket { sent.take() } else { Vec::new() }
+    }
+
+    /// Returns the part of a client's limit that the next replies may take. [Memory](WriteEnd::Memory) keeps the earlier ones.
+    pub(crate) fn room(&self, limit: usize) -> usize {
+        let WriteEnd::Memory(sent) = &self.socket else { return limit };
+        limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
     }
 
     /// Returns true if everything was sent.
@@ -75,20 +90,32 @@ impl Outgoing {
         Ok(())
     }
 
-    /// Takes the bytes of `from`, which becomes empty. Everything before must have been sent.
+    /// Takes the bytes of `from`, which becomes empty.
     pub(crate) fn take(&self, from: &mut Vec<u8>) {
-        std::mem::swap(&mut *self.bytes.borrow_mut(), from);
+        let mut bytes = self.bytes.borrow_mut();
+        if bytes.is_empty() {
+            std::mem::swap(&mut *bytes, from);
+        } else {
+            bytes.extend(std::mem::take(from));
+        }
+        if bytes.len() > LARGE {
+            bytes.shrink_to_fit();
+        }
+        self.outbox.client.buffers.set(Buffer::Output, bytes.len());
     }
 
     /// Sends as much as the operating system accepts at once.
     fn send(&self) -> io::Result<()> {
         let mut bytes = self.bytes.borrow_mut();
-        match self.socket.try_write(&bytes) {
-            Ok(sent) if sent == bytes.len() => {
+        let rest = &bytes[self.sent.get()..];
+        match self.socket.try_write(rest) {
+            Ok(sent) if sent == rest.len() => {
                 bytes.clear();
                 bytes.shrink_to(ROOM);
+                self.sent.set(0);
+                self.outbox.client.buffers.set(Buffer::Output, 0);
             }
-            Ok(sent) => _ = bytes.drain(..sent),
+            Ok(sent) => self.sent.update(|before| before + sent),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
         }

@@ -51,9 +51,15 @@ impl Server {
         }
     }
 
-    /// Returns true if a command waits for the end of a pause, or until there is room for what it needs.
+    /// Returns true if a command waits for the end of a pause, for the disk, or until there is room for what it needs.
     pub(crate) fn is_paused(&mut self, session: &Session, command: Known) -> bool {
         if self.eviction.is_behind && command.grows() {
+            return true;
+        }
+        let is_write = || command.may_write() || command.name() == "exec" && session.transaction.may_write();
+        if self.is_backlogged.get() && is_write() {
+            // The commit ends the backlog, or asks the disk to sync.
+            self.changed.notify_one();
             return true;
         }
         let Some(pause) = &self.pause else { return false };
@@ -62,8 +68,6 @@ impl Server {
             return false;
         }
         // Redis holds up even the command that ends the pause.
-        pause.is_for_all && command.name() != "client|unpause"
-            || command.may_write()
-            || command.name() == "exec" && session.transaction.may_write()
+        pause.is_for_all && command.name() != "client|unpause" || is_write()
     }
 }

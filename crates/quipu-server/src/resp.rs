@@ -1,10 +1,13 @@
 //! RESP, the protocol of Redis: requests in, replies out.
 
-use quipu_store::Output;
+mod writer;
+
 use smallvec::SmallVec;
 
+pub(crate) use writer::Writer;
+
 /// Longest argument, in bytes, as in Redis.
-const ARGUMENT: usize = 512 << 20;
+pub(crate) const ARGUMENT: usize = 512 << 20;
 
 /// Most arguments of one command. More do not fit into 1 GB.
 const ARGUMENTS: usize = (1 << 30) / SHORTEST;
@@ -254,122 +257,10 @@ fn invalid<'a>(problem: &str) -> Request<'a> {
     Request::Invalid(format!("ERR Protocol error: {problem}"))
 }
 
-/// Encodes replies in version 2 or 3 of the protocol.
-#[derive(Debug, Default)]
-pub(crate) struct Writer {
-    pub(crate) bytes: Vec<u8>,
-    /// True for RESP3.
-    pub(crate) is_third: bool,
-}
-
-impl Writer {
-    fn line(&mut self, mark: u8, text: &[u8]) {
-        self.bytes.reserve(text.len() + 3);
-        self.bytes.push(mark);
-        self.bytes.extend_from_slice(text);
-        self.bytes.extend_from_slice(b"\r\n");
-    }
-
-    #[inline]
-    fn head(&mut self, mark: u8, number: i64) {
-        match u8::try_from(number) {
-            Ok(one @ 0..10) => self.bytes.extend_from_slice(&[mark, b'0' + one, b'\r', b'\n']),
-            Ok(two @ 10..100) => {
-                self.bytes.extend_from_slice(&[mark, b'0' + two / 10, b'0' + two % 10, b'\r', b'\n']);
-            }
-            _ => self.line(mark, itoa::Buffer::new().format(number).as_bytes()),
-        }
-    }
-
-    fn length(&mut self, mark: u8, length: usize) {
-        self.head(mark, i64::try_from(length).unwrap_or(i64::MAX));
-    }
-
-    /// Writes a text that clients show as it is.
-    pub(crate) fn text(&mut self, text: &[u8]) {
-        if self.is_third {
-            self.length(b'=', text.len() + 4);
-            self.bytes.extend_from_slice(b"txt:");
-            self.bytes.extend_from_slice(text);
-            self.bytes.extend_from_slice(b"\r\n");
-        } else {
-            self.bulk(text);
-        }
-    }
-
-    /// Begins a message that is not a reply.
-    pub(crate) fn push(&mut self, length: usize) {
-        self.length(if self.is_third { b'>' } else { b'*' }, length);
-    }
-}
-
-impl Output for Writer {
-    fn status(&mut self, text: &str) {
-        self.line(b'+', text.as_bytes());
-    }
-
-    /// Errors can repeat input of clients, so line breaks are removed.
-    fn error(&mut self, text: &str) {
-        self.line(b'-', text.replace(['\r', '\n'], " ").as_bytes());
-    }
-
-    fn integer(&mut self, value: i64) {
-        self.head(b':', value);
-    }
-
-    fn bulk(&mut self, value: &[u8]) {
-        self.length(b'$', value.len());
-        self.bytes.extend_from_slice(value);
-        self.bytes.extend_from_slice(b"\r\n");
-    }
-
-    fn number(&mut self, text: &str) {
-        if self.is_third { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
-    }
-
-    fn null(&mut self) {
-        self.bytes.extend_from_slice(if self.is_third { b"_\r\n" } else { b"$-1\r\n" });
-    }
-
-    fn null_array(&mut self) {
-        self.bytes.extend_from_slice(if self.is_third { b"_\r\n" } else { b"*-1\r\n" });
-    }
-
-    fn array(&mut self, length: usize) {
-        self.length(b'*', length);
-    }
-
-    fn map(&mut self, pairs: usize) {
-        if self.is_third { self.length(b'%', pairs) } else { self.length(b'*', 2 * pairs) }
-    }
-
-    fn set(&mut self, length: usize) {
-        self.length(if self.is_third { b'~' } else { b'*' }, length);
-    }
-
-    fn pairs(&mut self, pairs: usize) {
-        self.length(b'*', if self.is_third { pairs } else { 2 * pairs });
-    }
-
-    fn pair(&mut self) {
-        if self.is_third {
-            self.length(b'*', 2);
-        }
-    }
-
-    fn streams(&mut self, streams: usize) {
-        self.length(if self.is_third { b'%' } else { b'*' }, streams);
-    }
-
-    fn stream(&mut self) {
-        if !self.is_third {
-            self.length(b'*', 2);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use quipu_store::Output;
+
     use super::*;
 
     fn words(buffer: &[u8]) -> Vec<Vec<u8>> {

@@ -14,6 +14,7 @@ use tokio::sync::mpsc::{Sender, UnboundedSender};
 
 use crate::StartError;
 use crate::acl::Acl;
+use crate::buffers::{Budget, Buffers};
 use crate::channels::{Channels, Message, Outbox};
 use crate::clock::{self, now};
 use crate::commands::SlowLog;
@@ -26,6 +27,7 @@ use crate::log::FileLog;
 use crate::moving::Following;
 use crate::pause::Pause;
 use crate::ranges::Ranges;
+use crate::reports::Level;
 use crate::script::Running;
 use crate::shard::Shard;
 use crate::stats::Stats;
@@ -53,6 +55,14 @@ pub(crate) struct Server {
     pub(crate) has_open_metrics: bool,
     pub(crate) channels: Channels,
     pub(crate) clients: BTreeMap<u64, Rc<Client>>,
+    pub(crate) budget: Rc<Budget>,
+    /// The settings `timeout` and `tcp-keepalive`, in seconds. 0 turns them off.
+    pub(crate) idle_timeout: u32,
+    pub(crate) tcp_keepalive: u16,
+    /// The setting `http-timeout`, in seconds.
+    pub(crate) http_timeout: u32,
+    /// The setting `proto-max-bulk-len`, in bytes.
+    pub(crate) max_bulk: usize,
     /// The id of the newest client.
     pub(crate) last_client: u64,
     /// Clients that use `MONITOR`.
@@ -105,6 +115,13 @@ pub(crate) struct Client {
     pub(crate) input: Cell<usize>,
     /// Bytes of messages that are not sent yet.
     pub(crate) waiting: Cell<usize>,
+    pub(crate) buffers: Buffers,
+    /// True after `CLIENT NO-TOUCH ON`.
+    pub(crate) is_no_touch: Cell<bool>,
+    /// True if the client is disconnected because of `client-output-buffer-limit`.
+    pub(crate) is_over_output_limit: Cell<bool>,
+    /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
+    pub(crate) idle_seconds: Cell<Option<u32>>,
     /// The queue of messages to the client, once it is served.
     pub(crate) messages: OnceCell<UnboundedSender<Message>>,
     pub(crate) state: Cell<ClientState>,
@@ -187,6 +204,11 @@ impl Server {
             has_open_metrics: false,
             channels: Channels::default(),
             clients: BTreeMap::new(),
+            budget: Rc::new(Budget::of_machine()),
+            idle_timeout: 0,
+            tcp_keepalive: 300,
+            http_timeout: 60,
+            max_bulk: crate::resp::ARGUMENT,
             last_client: 0,
             monitors: Vec::new(),
             slow: SlowLog::default(),
@@ -225,6 +247,7 @@ impl Server {
         }
         self.wake_links(end);
         self.release_committed();
+        self.update_backlog();
         self.free_remains();
     }
 
@@ -404,11 +427,18 @@ impl Server {
         if self.is_first() {
             self.follow_users();
             self.watch_following();
-            self.stats.measure(clock::steady());
+            self.enforce_budget();
+            if self.stats.measure(clock::steady()) {
+                self.check_buffers();
+                self.close_idle_clients();
+            }
         }
         self.measure_memory();
         let disk = self.log.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
+        for warning in disk.take_warnings() {
+            self.reports.tell(Level::Warning, warning);
+        }
         self.reports.log(problem.as_deref());
         // Keys that have just expired are reported before they are removed.
         self.site.store.set_time(clock::wall());

@@ -7,6 +7,7 @@ use quipu_store::{Command, Output, Script, wrong_number};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::acl::{DEFAULT, Occasion};
+use crate::buffers::Buffer;
 use crate::channels::{Message, Outbox, Subscriptions};
 use crate::commands::{self, Known, Transaction};
 use crate::goal::Goal;
@@ -152,14 +153,16 @@ impl Session {
             && let Some(problem) = server.deny(&self.client, command, words, Occasion::Sent)
         {
             self.refuse(server, command, &problem);
-        } else if (server.pause.is_some() || server.eviction.is_behind) && server.is_paused(self, command) {
+        } else if (server.pause.is_some() || server.eviction.is_behind || server.is_backlogged.get())
+            && server.is_paused(self, command)
+        {
             return After::Retry;
         } else if self.transaction.is_open() && !command.is(commands::AT_ONCE) {
-            if self.transaction.push(command, words) {
-                self.out.status("QUEUED");
-            } else {
-                self.refuse(server, command, "ERR QUIPU.FROM must be the first command of its transaction");
+            match self.transaction.push(command, words) {
+                Ok(()) => self.out.status("QUEUED"),
+                Err(problem) => self.refuse(server, command, problem),
             }
+            self.show_state();
         } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
             self.run(server, command, words);
         }
@@ -190,6 +193,7 @@ impl Session {
         server.usage.refuse(command);
         if command.name() == "exec" {
             self.transaction.end(server);
+            self.show_state();
             let problem = problem.strip_prefix("ERR ").unwrap_or(problem);
             self.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
         } else {
@@ -284,7 +288,9 @@ impl Session {
                     server.site.store.count_lookups(known, &words[1..]);
                 }
                 let before = server.before(known, words);
+                server.site.store.set_no_touch(self.client.is_no_touch.get());
                 server.site.store.run(known, &words[1..], &mut self.out);
+                server.site.store.set_no_touch(false);
                 server.site.store.select_all();
                 if let Some(before) = before {
                     server.report(before);
@@ -340,6 +346,15 @@ impl Session {
         }
         self.wrote = server.log.end() + 1;
         self.has_written = true;
+        server.note_backlog();
+    }
+
+    /// Completes the reply to a command that has waited. It is the only one in the buffer.
+    pub(crate) fn end_late_reply(&mut self) {
+        self.hush(0);
+        if self.out.is_full() {
+            self.out.discard_from(0);
+        }
     }
 
     /// Removes the reply that begins at `start`, if `CLIENT REPLY` has switched it off.
@@ -375,6 +390,8 @@ impl Session {
         server.drop_script(self.client.id);
         server.end_tracking(self.client.id);
         self.client.name.take();
+        self.client.is_no_touch.set(false);
+        self.client.buffers.is_protected.set(false);
         self.database = 0;
         self.silence = Silence::None;
         self.out.is_third = false;
@@ -394,5 +411,7 @@ impl Session {
             database: self.database,
         };
         self.client.state.set(state);
+        self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
+        self.client.buffers.set(Buffer::Subscriptions, self.subscriptions.bytes());
     }
 }

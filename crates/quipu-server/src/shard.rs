@@ -2,7 +2,7 @@
 //!
 //! Most servers have one shard with all keys. All commands use the shard that the server has entered.
 
-use std::cell::{Ref, RefCell, RefMut};
+use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::{Deref, DerefMut};
@@ -53,6 +53,9 @@ pub(crate) struct Shard {
     pub(crate) is_current: bool,
     /// The latest copy whose end the site's machine knows.
     pub(crate) copied: Option<u64>,
+    /// True while writes wait for a commit or for the disk, and the signal that they may continue.
+    pub(crate) is_backlogged: Cell<bool>,
+    pub(crate) backlog_cleared: Rc<Notify>,
     /// Wakes the task that commits changes.
     pub(crate) changed: Rc<Notify>,
     /// Wakes links when there are frames to send or to confirm.
@@ -98,6 +101,8 @@ impl Shard {
             expired: 0,
             is_current: false,
             copied: None,
+            is_backlogged: Cell::new(false),
+            backlog_cleared: Rc::new(Notify::new()),
             changed: Rc::new(Notify::new()),
             news,
             confirmed,

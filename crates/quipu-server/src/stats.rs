@@ -6,6 +6,11 @@ pub(crate) struct Stats {
     pub(crate) commands: u64,
     pub(crate) connections: u64,
     pub(crate) refused: u64,
+    /// Clients that were disconnected because of `maxmemory-clients`, and because of `client-output-buffer-limit`.
+    pub(crate) evicted_clients: u64,
+    pub(crate) output_limit_disconnections: u64,
+    /// Commands that ended in a panic.
+    pub(crate) panics: u64,
     /// Bytes of the changes sent to other sites.
     pub(crate) sent_to_sites: u64,
     /// Bytes of commands and replies.
@@ -20,13 +25,15 @@ pub(crate) struct Stats {
 }
 
 impl Stats {
-    /// Measures the rates, once a second.
-    pub(crate) fn measure(&mut self, now: u64) {
+    /// Measures the rates, once a second. Returns true if it has done so.
+    pub(crate) fn measure(&mut self, now: u64) -> bool {
         let (since, before) = self.measured;
-        if now >= since + 1000 {
+        let is_due = now >= since + 1000;
+        if is_due {
             let counts = [self.commands, self.input, self.output];
             self.rates = std::array::from_fn(|at| (counts[at] - before[at]) * 1000 / (now - since));
             self.measured = (now, counts);
         }
+        is_due
     }
 }

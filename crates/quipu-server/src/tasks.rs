@@ -3,11 +3,17 @@
 //! Tokio's code for a task is compiled again for each type of future, at about 10 kB a copy. Boxed futures share one copy.
 //! The tasks on the path of a client's command are spawned without a box.
 
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
+use std::task::Poll;
 
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 
 use crate::StartError;
+
+/// The exit code of a crash, as in all commands of `quipu`.
+const CRASH: i32 = 255;
 
 /// A future of any type.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
@@ -19,8 +25,72 @@ pub(crate) fn block_on(main: Boxed<'_, Result<(), StartError>>) -> Result<(), St
     LocalSet::new().block_on(&runtime, main)
 }
 
-/// Spawns a task on this thread.
+/// Spawns a task on this thread. A panic ends only the task.
 pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
     let task: Boxed<'static, ()> = Box::pin(task);
     spawn_local(task)
+}
+
+/// Runs a task without which the server cannot work. A panic ends the process, which a restart repairs; a server without the task
+/// would look healthy, and no longer commit, replicate or expire anything.
+pub(crate) async fn essential(task: impl Future<Output = ()>) {
+    let _guard = ExitOnPanic;
+    task.await;
+}
+
+/// Spawns a thread that is [`essential`].
+pub(crate) fn spawn_thread(work: impl FnOnce() + Send + 'static) {
+    std::thread::spawn(|| {
+        let _guard = ExitOnPanic;
+        work();
+    });
+}
+
+struct ExitOnPanic;
+
+impl Drop for ExitOnPanic {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            std::process::exit(CRASH);
+        }
+    }
+}
+
+/// Runs the work of one client. Returns `None` after a panic, so that the caller can still remove the client.
+pub(crate) async fn isolate<T>(work: impl Future<Output = T>) -> Option<T> {
+    let mut work = pin!(work);
+    poll_fn(|cx| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
+        Ok(poll) => poll.map(Some),
+        Err(_) => Poll::Ready(None),
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_ends_only_the_isolated_work() {
+        assert_eq!(isolate(async { 7 }).await, Some(7));
+        assert_eq!(isolate(async { panic!("a bug") }).await, None::<()>);
+    }
+
+    #[test]
+    fn a_panic_of_an_essential_task_ends_the_process() {
+        const CHILD: &str = "QUIPU_TEST_CHILD";
+        if std::env::var_os(CHILD).is_some() {
+            let main = async {
+                // Tokio catches the panic, so this returns unless the guard exits.
+                let _ = spawn(essential(async { panic!("a bug") })).await;
+                Ok(())
+            };
+            return block_on(Box::pin(main)).unwrap();
+        }
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        let output = child.arg("a_panic_of_an_essential_task").env(CHILD, "1").output().unwrap();
+        assert_eq!(output.status.code(), Some(CRASH));
+    }
 }

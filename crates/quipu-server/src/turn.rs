@@ -27,7 +27,7 @@ pub(crate) enum Stop {
     Wait(Goal, u64),
     /// A script continues.
     Script(Box<Script>),
-    /// The next command waits for a script of another client, or for the end of a pause.
+    /// The next command waits for a script of another client, for the disk, or for the end of a pause.
     Retry,
     /// The connection ends.
     Close,
@@ -69,6 +69,10 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             session.client.input.set(input.len() - at);
             if !server.is_divided() {
                 server.site.store.expect_cell(index);
+            }
+            if *length > server.max_bulk && words.iter().any(|word| word.len() > server.max_bulk) {
+                session.out.error("ERR Protocol error: invalid bulk length");
+                return (at, Stop::Close);
             }
             if let Err(stop) = execute_one(server, session, words) {
                 return (at + stop.taken(*length), stop);
@@ -144,7 +148,13 @@ fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> R
         After::Script(script) => return Err(Stop::Script(script)),
         After::Retry => return Err(Stop::Retry),
     }
-    if session.out.bytes.len() < OUTPUT { Ok(()) } else { Err(Stop::Full) }
+    if !session.out.has_reached(OUTPUT) {
+        return Ok(());
+    }
+    if session.out.is_full() {
+        session.out.discard_from(start);
+    }
+    Err(Stop::Full)
 }
 
 fn is_http(words: &[Vec<u8>]) -> bool {

@@ -37,6 +37,7 @@ impl Site {
         if self.only_reads() {
             return self.tend_reader(&others, log, now, out);
         }
+        self.other_members.clone_from(&others);
         self.choose_format(&others);
         self.drop_log(&others, now, out);
         self.fold(&others);

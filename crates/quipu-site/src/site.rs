@@ -42,6 +42,8 @@ pub struct Site {
     pub(crate) at_start: Option<VersionVector>,
     /// The sites that may be unable to read the newest format.
     pub(crate) outdated: Vec<NodeName>,
+    /// The other members at the latest tick.
+    pub(crate) other_members: Vec<NodeName>,
     /// The time of the next attempt to link to other sites.
     pub(crate) next_dial: u64,
     pub(crate) confirmed: Confirmed,
@@ -209,6 +211,7 @@ impl Site {
             target: None,
             at_start,
             outdated: Vec::new(),
+            other_members: Vec::new(),
             next_dial: 0,
             confirmed: Confirmed::new(version),
             asked: BTreeMap::new(),
@@ -271,6 +274,16 @@ impl Site {
     /// Returns all other sites that were linked since the start.
     pub fn peers(&self) -> impl Iterator<Item = (NodeName, &Peer)> {
         self.peers.iter().map(|(name, peer)| (*name, peer))
+    }
+
+    /// Makes the site save a snapshot as soon as it may, however short its log is.
+    pub const fn request_snapshot(&mut self) {
+        self.copies.want();
+    }
+
+    /// Returns the members that were not linked since the start.
+    pub fn absent_since_start(&self) -> impl Iterator<Item = NodeName> {
+        self.other_members.iter().copied().filter(|name| !self.peers.contains_key(name))
     }
 
     /// Appends the changes since the last commit to the log, as one frame.

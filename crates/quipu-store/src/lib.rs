@@ -106,6 +106,7 @@ pub use copy::Cursor;
 pub use databases::DATABASES;
 pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of};
 pub use lookups::Lookups;
+pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub use remains::Remains;
 pub use script::{Caller, Hash, Script};

@@ -314,7 +314,7 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
 
 /// Parses an integer as Redis does. A leading `+`, leading zeros and spaces are errors, so each integer has one
 /// spelling.
-pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
+pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let plain = match digits {
         [b'0'] => text.len() == 1,

@@ -1,5 +1,6 @@
 //! `CLIENT`: information about connections, and settings of the client's own connection.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_store::Output;
@@ -49,12 +50,21 @@ pub(super) fn setinfo(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
     session.out.status("OK");
 }
 
-/// Accepts `ON` and `OFF` for options that have no effect here.
-pub(super) fn on_or_off(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    if is(arguments[0], "on") || is(arguments[0], "off") {
-        session.out.status("OK");
+pub(super) fn no_evict(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    switch(&session.client.buffers.is_protected, arguments[0], &mut session.out);
+}
+
+pub(super) fn no_touch(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    switch(&session.client.is_no_touch, arguments[0], &mut session.out);
+}
+
+/// Sets an option to `ON` or `OFF`.
+fn switch(option: &Cell<bool>, word: &[u8], out: &mut dyn Output) {
+    if is(word, "on") || is(word, "off") {
+        option.set(is(word, "on"));
+        out.status("OK");
     } else {
-        session.out.error(SYNTAX);
+        out.error(SYNTAX);
     }
 }
 

@@ -59,8 +59,9 @@ pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]
     session.out.text(text.as_bytes());
 }
 
-/// Does nothing, because the server rewrites the log by itself when it has grown.
-pub(super) fn bgrewriteaof(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
+/// `BGREWRITEAOF`: takes a snapshot of each shard, which compacts its write-ahead log.
+pub(super) fn bgrewriteaof(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    server.shards_mut().for_each(|shard| shard.site.request_snapshot());
     session.out.status("Background append only file rewriting started");
 }
 

@@ -12,12 +12,13 @@ mod memory;
 mod moving;
 mod pubsub;
 mod script;
+mod settings;
 mod sites;
 mod slow;
 mod tracking;
 mod transaction;
 
-use quipu_store::{Command, Output};
+use quipu_store::{Command, Output, parse_integer as integer};
 
 use crate::server::Server;
 use crate::session::Session;
@@ -90,8 +91,8 @@ static COMMANDS: &[ServerCommand] = &[
     row("client|info", 2, 0, "loading noscript stale", client::info),
     row("client|kill", -3, UNSEEN, "admin loading noscript stale", client::kill),
     row("client|list", -2, UNSEEN, "admin loading noscript stale", client::list),
-    row("client|no-evict", 3, UNSEEN, "admin loading noscript stale", client::on_or_off),
-    row("client|no-touch", 3, 0, "loading stale", client::on_or_off),
+    row("client|no-evict", 3, UNSEEN, "admin loading noscript stale", client::no_evict),
+    row("client|no-touch", 3, 0, "loading stale", client::no_touch),
     row("client|pause", -3, UNSEEN, "admin loading noscript stale", client::pause),
     row("client|reply", 3, 0, "loading noscript stale", client::reply),
     row("client|setinfo", 4, 0, "loading stale", client::setinfo),
@@ -421,11 +422,6 @@ fn texts(out: &mut dyn Output, texts: &[&str]) {
 /// Returns true if the argument is this word. Case is ignored.
 fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
-}
-
-/// Parses an integer.
-fn integer(text: &[u8]) -> Option<i64> {
-    std::str::from_utf8(text).ok()?.parse().ok()
 }
 
 fn count(number: usize) -> i64 {

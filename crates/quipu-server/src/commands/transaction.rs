@@ -19,7 +19,16 @@ pub(crate) struct Transaction {
     watched: Vec<Watched>,
     /// The range of the watched keys.
     range: u16,
+    /// The approximate memory of the queued commands, and of the watched keys.
+    queued_bytes: usize,
+    watched_bytes: usize,
 }
+
+/// The maximum size of the queued commands, in bytes. It is also that of one command.
+const MAX_QUEUED: usize = 1 << 30;
+
+/// The memory that an argument or a watched key takes beside its bytes.
+const OVERHEAD: usize = 48;
 
 #[derive(Default)]
 enum Stage {
@@ -66,14 +75,24 @@ impl Transaction {
         matches!(&self.stage, Stage::Queueing(queue) if queue.iter().any(|(command, _)| command.may_write()))
     }
 
-    /// Adds a command to the queue. Returns false if it can only be the first one.
-    pub(crate) fn push(&mut self, command: Known, words: &[&[u8]]) -> bool {
-        let Stage::Queueing(queue) = &mut self.stage else { return true };
-        let is_allowed = queue.is_empty() || !begins_batch(words);
-        if is_allowed {
-            queue.push((command, words.iter().map(|word| word.to_vec()).collect()));
+    /// Adds a command to the queue, or returns the error reply.
+    pub(crate) fn push(&mut self, command: Known, words: &[&[u8]]) -> Result<(), &'static str> {
+        let Stage::Queueing(queue) = &mut self.stage else { return Ok(()) };
+        if !queue.is_empty() && begins_batch(words) {
+            return Err("ERR QUIPU.FROM must be the first command of its transaction");
         }
-        is_allowed
+        let bytes = self.queued_bytes + words.iter().map(|word| OVERHEAD + word.len()).sum::<usize>();
+        if bytes > MAX_QUEUED {
+            return Err("ERR the commands of this transaction exceed 1 GB");
+        }
+        self.queued_bytes = bytes;
+        queue.push((command, words.iter().map(|word| word.to_vec()).collect()));
+        Ok(())
+    }
+
+    /// Returns the approximate memory of the transaction.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.queued_bytes + self.watched_bytes
     }
 
     /// Returns the stored names of the watched keys.
@@ -89,6 +108,7 @@ impl Transaction {
 
     fn unwatch(&mut self, server: &mut Server) {
         let here = server.shard.range;
+        self.watched_bytes = 0;
         if !self.watched.is_empty() && !server.enter(self.range) {
             self.watched.clear();
         }
@@ -142,15 +162,18 @@ pub(super) fn watch(server: &mut Server, session: &mut Session, keys: &[&[u8]]) 
         let key = store.name_of(key).into_owned();
         if session.transaction.watched.iter().all(|watched| watched.key != key) {
             let (changes, was_there) = (store.watch(&key), store.has(&key));
+            session.transaction.watched_bytes += 2 * (OVERHEAD + key.len());
             session.transaction.watched.push(Watched { key, changes, was_there });
         }
     }
     store.select_all();
+    session.show_state();
     session.out.status("OK");
 }
 
 pub(super) fn unwatch(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.transaction.unwatch(server);
+    session.show_state();
     session.out.status("OK");
 }
 
@@ -218,7 +241,8 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
             let (words, begin): (Vec<&[u8]>, _) =
                 (words.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
             session.run_queued(server, command, &words);
-            if begins_batch(&words) && session.out.bytes[begin] != b'+' {
+            server.spill();
+            if begins_batch(&words) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+') {
                 session.refuse_batch(start, begin);
                 break;
             }

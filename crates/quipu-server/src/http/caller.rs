@@ -4,14 +4,16 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use quipu_store::Output;
 use tokio::sync::{mpsc, oneshot};
 
 use super::events::Watch;
-use super::problem::Problem;
+use super::problem::{Problem, TOO_LARGE};
 use super::reply::{self, Reply};
 use crate::channels::{Message, Outbox};
 use crate::client::turn;
 use crate::outgoing::Outgoing;
+use crate::resp::Writer;
 use crate::server::{Client, Server};
 use crate::session::Session;
 use crate::shard::Handle;
@@ -135,13 +137,21 @@ impl Caller {
         // Errors are those of sockets.
         let _ = turn(&self.server, &mut self.session, &mut ReadEnd::Quiet, &self.outgoing, &mut input).await;
         let _ = self.outgoing.finish().await;
-        self.outgoing.take_sent()
+        let mut replies = self.outgoing.take_sent();
+        if self.session.out.is_full() {
+            // HTTP can report what RESP cannot, so the connection stays.
+            self.session.client.is_over_output_limit.set(false);
+            self.session.out = Writer::default();
+            self.session.out.is_third = true;
+            replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
+        }
+        replies
     }
 
     /// Removes the client from the server.
     pub(super) fn leave(mut self) {
         let mut server = self.server.borrow_mut();
         self.session.reset(&mut server);
-        server.clients.remove(&self.session.client.id);
+        server.remove_client(&self.session.client);
     }
 }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, Method, Response, StatusCode, Uri};
@@ -19,9 +19,6 @@ use serde_json::{Map, Value};
 use super::call::Call;
 use super::problem::Problem;
 use super::value::Text;
-
-/// Most bytes of a request's body.
-const BODY: usize = 64 << 20;
 
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
@@ -127,7 +124,7 @@ impl Endpoint {
 
     async fn respond(&self, request: Request) -> Result<Response<Body>, Problem> {
         let call = Call::new(self.path, &request);
-        let input = Input::read(request).await?;
+        let input = Input::of(&request);
         let mut response = Response::new((self.start)(call, input)?.await?);
         if self.media.is_empty() {
             *response.status_mut() = StatusCode::NO_CONTENT;
@@ -145,15 +142,13 @@ enum Input {
 }
 
 impl Input {
-    async fn read(request: Request) -> Result<Self, Problem> {
+    /// The connection has put the whole body into the request's extensions.
+    fn of(request: &Request) -> Self {
         if request.method() == Method::GET || request.method() == Method::HEAD {
-            return Ok(Self::Query(query(request.uri())));
+            return Self::Query(query(request.uri()));
         }
-        let body = to_bytes(request.into_body(), BODY).await.map_err(|_| {
-            let detail = format!("the body has more than {BODY} bytes, or is truncated");
-            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail, "send less in one request")
-        })?;
-        Ok(Self::Body(if body.trim_ascii().is_empty() { Bytes::from_static(b"{}") } else { body }))
+        let body = request.extensions().get::<Bytes>().filter(|body| !body.trim_ascii().is_empty());
+        Self::Body(body.cloned().unwrap_or_else(|| Bytes::from_static(b"{}")))
     }
 
     fn parse<I: DeserializeOwned>(self) -> Result<I, Problem> {

@@ -4,7 +4,7 @@
 //! that can change threads, and the store cannot, so requests reach that client by a channel.
 //!
 //! # Code map
-//! - `caller.rs`: the client of one connection. `guard.rs`: checks before a request.
+//! - `caller.rs`: the client of one connection. `guard.rs`: checks before a request. `timeouts.rs`: slow clients.
 //! - `endpoint.rs`: the type of an endpoint, its input and its answer. `call.rs`: one request. `openapi.rs`: the description.
 //! - `value.rs`, `reply.rs`, `problem.rs`: texts, numbers, replies and errors in JSON.
 //! - `commands.rs`, `counters.rs`, `events.rs`, `hashes.rs`, `leaderboards.rs`, `sets.rs`, `status.rs`,
@@ -26,6 +26,7 @@ mod sets;
 mod status;
 mod stocks;
 mod strings;
+mod timeouts;
 mod value;
 
 use std::convert::Infallible;
@@ -38,7 +39,7 @@ use axum::body::Body;
 use axum::http::Response;
 use axum::http::header::ORIGIN;
 use axum::response::IntoResponse;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -51,15 +52,18 @@ use tower_service::Service as _;
 use self::caller::{Caller, Desk};
 use self::endpoint::Endpoint;
 use self::guard::Rules;
+use self::problem::Problem;
+use self::timeouts::{TimedWriter, read_body};
+use crate::buffers::{Buffer, Buffers};
 use crate::listen::admit;
 use crate::server::Client;
 use crate::shard::Handle;
-use crate::stream::{ReadEnd, WriteEnd, open, plain};
-use crate::tasks::{Boxed, block_on, spawn};
+use crate::stream::{ReadEnd, open, plain};
+use crate::tasks::{Boxed, block_on, isolate, spawn};
 use crate::{StartError, TICK};
 
-/// Longest time in which the head of a request must arrive. A connection without requests ends after it.
-const HURRY: Duration = Duration::from_mins(1);
+/// The timeout of [`serve_router`].
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The answer beyond the most clients.
 const FULL: &[u8] =
@@ -150,28 +154,37 @@ impl Entrance {
 
 /// Serves one connection until it ends.
 async fn serve(server: Rc<Handle>, socket: TcpStream, client: Rc<Client>, router: Router, rules: Rc<Rules>) {
-    let (acceptor, is_encrypted) = {
+    let (acceptor, is_encrypted, limit) = {
         let server = server.borrow();
-        (server.keys.acceptor.clone(), server.config.has_only_tls())
+        (
+            server.keys.acceptor.clone(),
+            server.config.has_only_tls(),
+            Duration::from_secs(server.http_timeout.into()),
+        )
     };
+    // Without it, responses are only slower.
     let _ = socket.set_nodelay(true);
-    let Ok(Ok((reader, writer))) = timeout(HURRY, open(socket, acceptor, is_encrypted)).await else {
-        server.borrow_mut().clients.remove(&client.id);
-        return;
+    let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await else {
+        return server.borrow_mut().remove_client(&client);
     };
     let (sender, jobs) = mpsc::channel(1);
     let desk = Desk(sender);
     let respond = |request: hyper::Request<Incoming>| -> Responding {
-        let (rules, router, desk) = (Rc::clone(&rules), router.clone(), desk.clone());
-        Box::pin(async move { Ok(respond(&rules, router, desk, request.map(Body::new)).await) })
+        let (rules, router, desk, client) =
+            (Rc::clone(&rules), router.clone(), desk.clone(), Rc::clone(&client));
+        Box::pin(async move {
+            Ok(respond(&rules, router, desk, request.map(Body::new), limit, &client.buffers).await)
+        })
     };
     let mut caller = Caller::new(server, &client);
-    let mut builder = http1::Builder::new();
-    let builder = builder.timer(TokioTimer::new()).header_read_timeout(HURRY);
-    tokio::select! {
-        () = converse(builder, (reader, writer), &respond) => {},
-        () = caller.work(jobs) => {},
-        () = client.killed.notified() => {},
+    let writer = TimedWriter::new(writer, limit, &client.buffers);
+    let has_panicked = tokio::select! {
+        () = converse(reader, writer, limit, &respond) => false,
+        done = isolate(caller.work(jobs)) => done.is_none(),
+        () = client.killed.notified() => false,
+    };
+    if has_panicked {
+        caller.server.borrow_mut().report_panic(&client);
     }
     caller.leave();
 }
@@ -195,7 +208,8 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
                 let respond = |request: hyper::Request<Incoming>| -> Responding {
                     Box::pin(router.clone().call(request.map(Body::new)))
                 };
-                converse(&http1::Builder::new(), plain(socket), &respond).await;
+                let ((reader, writer), buffers) = (plain(socket), Buffers::default());
+                converse(reader, TimedWriter::new(writer, TIMEOUT, &buffers), TIMEOUT, &respond).await;
             });
         }
     }))
@@ -203,12 +217,15 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
 
 type Responding = Boxed<'static, Result<Response<Body>, Infallible>>;
 
-/// Answers the requests of one connection until it ends.
+/// Answers the requests of one connection until it ends, or the head of the next request takes longer than `timeout`.
 async fn converse(
-    builder: &http1::Builder,
-    (reader, writer): (ReadEnd, WriteEnd),
+    reader: ReadEnd,
+    writer: TimedWriter<'_>,
+    timeout: Duration,
     respond: &dyn Fn(hyper::Request<Incoming>) -> Responding,
 ) {
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(timeout);
     // An error of one connection has no effect on others.
     let _ = builder.serve_connection(TokioIo::new(join(reader, writer)), service_fn(respond)).await;
 }
@@ -218,18 +235,25 @@ async fn respond(
     rules: &Rules,
     mut router: Router,
     desk: Desk,
-    mut request: hyper::Request<Body>,
+    request: hyper::Request<Body>,
+    timeout: Duration,
+    buffers: &Buffers,
 ) -> Response<Body> {
     let origin = request.headers().get(ORIGIN).cloned();
-    let mut response = if let Some(response) = Rules::preflight(&request) {
-        response
-    } else if let Err(problem) = rules.admit(&request, &desk).await {
-        problem.into_response()
-    } else {
-        request.extensions_mut().insert(desk);
-        let Ok(response) = router.call(request).await;
-        response
+    let route = async {
+        if let Some(response) = Rules::preflight(&request) {
+            return Ok(response);
+        }
+        rules.admit(&request, &desk).await?;
+        let (mut head, body) = request.into_parts();
+        head.extensions.insert(read_body(body, timeout, buffers).await?);
+        head.extensions.insert(desk);
+        let Ok(response) = router.call(hyper::Request::from_parts(head, Body::empty())).await;
+        Ok(response)
     };
+    let mut response = route.await.unwrap_or_else(Problem::into_response);
+    buffers.set(Buffer::Input, 0);
+    buffers.set(Buffer::Output, usize::try_from(response.body().size_hint().lower()).unwrap_or(0));
     rules.sign(origin, response.headers_mut());
     response
 }

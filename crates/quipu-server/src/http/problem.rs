@@ -23,13 +23,20 @@ pub(super) struct Problem {
     code: Option<String>,
 }
 
+pub(super) const TOO_LARGE: &str = "ERR the reply is too large";
+
 const PASSWORD: &str =
     "send the password: `Authorization: Bearer PASSWORD`, or use `curl -u default:PASSWORD`";
 const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds one; DELETE it to start over";
 const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
 /// The status and the cure for errors that begin with a text. The first that fits counts.
-const CURES: [(&str, StatusCode, &str); 27] = [
+const CURES: [(&str, StatusCode, &str); 28] = [
+    (
+        TOO_LARGE,
+        StatusCode::INSUFFICIENT_STORAGE,
+        "read less in one request, or raise client-output-buffer-limit",
+    ),
     (
         "WRONGTYPE",
         StatusCode::CONFLICT,

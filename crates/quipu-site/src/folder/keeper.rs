@@ -15,13 +15,15 @@ pub struct Keeper<F: Files> {
     listing: Listing,
     /// The unfinished copy and its size. `None` if it could not be written.
     copy: Option<(F::File, u64)>,
+    /// The reason why the latest copy was given up.
+    error: Option<io::Error>,
 }
 
 impl<F: Files> Keeper<F> {
     /// Continues with a folder whose newest copy covers the log before this position.
     pub fn new(files: F, copy: Option<u64>) -> Self {
         let lacks_copy = copy.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_copy);
-        Self { files, listing: Listing { copy, lacks_copy, ..Listing::default() }, copy: None }
+        Self { files, listing: Listing { copy, lacks_copy, ..Listing::default() }, copy: None, error: None }
     }
 
     /// Notes that the log builds on content that is lost, until a copy is complete.
@@ -31,7 +33,10 @@ impl<F: Files> Keeper<F> {
 
     /// Begins a copy of the content.
     pub fn begin_copy(&mut self) {
-        self.copy = self.files.create(UNFINISHED).ok().map(|file| (file, 0));
+        match self.files.create(UNFINISHED) {
+            Ok(file) => self.copy = Some((file, 0)),
+            Err(error) => (self.copy, self.error) = (None, Some(error)),
+        }
     }
 
     /// Appends a part to the copy. A copy that cannot be written is given up, and the log still has everything.
@@ -39,8 +44,8 @@ impl<F: Files> Keeper<F> {
         if let Some((file, size)) = &mut self.copy {
             let record = record(part);
             *size += record.len() as u64;
-            if file.append(&record).is_err() {
-                self.give_up();
+            if let Err(error) = file.append(&record) {
+                self.give_up(error);
             }
         }
     }
@@ -56,8 +61,8 @@ impl<F: Files> Keeper<F> {
             self.files.rename(UNFINISHED, &name)?;
             self.files.sync()
         };
-        if complete().is_err() {
-            self.give_up();
+        if let Err(error) = complete() {
+            self.give_up(error);
             return None;
         }
         self.listing.copy = Some(position);
@@ -65,8 +70,13 @@ impl<F: Files> Keeper<F> {
         Some(size)
     }
 
-    fn give_up(&mut self) {
-        self.copy = None;
+    /// Takes the reason why the latest copy was given up.
+    pub const fn take_error(&mut self) -> Option<io::Error> {
+        self.error.take()
+    }
+
+    fn give_up(&mut self, error: io::Error) {
+        (self.copy, self.error) = (None, Some(error));
         // The next copy replaces it.
         let _ = self.files.remove(UNFINISHED);
     }

@@ -14,7 +14,10 @@ impl Store {
         out: &mut dyn Output,
     ) -> Result<(), Failure> {
         let result = (command.run)(self, arguments, out);
-        if self.keys.notes_uses() && !command.peeks {
+        if self.keys.notes_uses()
+            && !command.peeks
+            && (!self.keys.uses.is_no_touch || command.name == "touch")
+        {
             self.note_uses(command, arguments);
         }
         result

@@ -39,6 +39,8 @@ pub(crate) struct Uses {
     /// `lfu-log-factor` and `lfu-decay-time`.
     pub(crate) factor: u32,
     pub(crate) decay: u32,
+    /// True while commands do not count as uses.
+    pub(crate) is_no_touch: bool,
     began: u64,
     blocks: Vec<Vec<u32>>,
     /// Keys that were read here, for the first time within a minute.
@@ -53,6 +55,7 @@ impl Uses {
             measure: Measure::Nothing,
             factor: 10,
             decay: 1,
+            is_no_touch: false,
             began: 0,
             blocks: Vec::new(),
             news: Vec::new(),
@@ -67,6 +70,7 @@ impl Uses {
             measure: self.measure,
             factor: self.factor,
             decay: self.decay,
+            is_no_touch: self.is_no_touch,
             began: now,
             blocks: Vec::new(),
             news: Vec::new(),

@@ -118,6 +118,12 @@ impl Store {
         (self.keys.uses.factor, self.keys.uses.decay) = (factor, decay);
     }
 
+    /// Makes the next commands leave the idle time and the frequency of their keys unchanged, as `CLIENT NO-TOUCH` does.
+    #[inline]
+    pub const fn set_no_touch(&mut self, is_on: bool) {
+        self.keys.uses.is_no_touch = is_on;
+    }
+
     /// Notes that another site has changed a key, and so uses it.
     pub(super) fn note_change(&mut self, key: &[u8]) {
         note_watched(&mut self.watched, key);
@@ -211,6 +217,13 @@ impl Store {
     /// Returns the allocated memory that the next keys will use: that of removed ones, and what was reserved in advance.
     pub fn spare_memory(&self) -> usize {
         self.keys.spare()
+    }
+
+    /// Returns the size of the changes that the host has not taken out yet.
+    #[inline]
+    pub fn uncommitted_bytes(&self) -> usize {
+        let sealed = || self.sealed.iter().map(|frame| frame.bytes.len()).sum();
+        self.changes.len() + if self.sealed.is_empty() { 0 } else { sealed() }
     }
 
     /// Returns the memory of changes that the host has not taken out yet.

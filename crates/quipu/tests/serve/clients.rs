@@ -65,3 +65,43 @@ fn clients_are_limited_by_address_and_by_second() {
     client.until("PING", |reply| reply == "+PONG");
     client.until("CONFIG SET maxcommands-per-second 0", |reply| reply == "+OK");
 }
+
+#[test]
+fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
+    let site = Site::start("paris", "");
+    let (mut blocked, mut subscriber, mut idle) = (site.client(), site.client(), site.client());
+    blocked.send(b"BLPOP jobs 0\r\n");
+    subscriber.call("SUBSCRIBE news");
+    site.client().until("INFO clients", |info| info.contains("blocked_clients:1"));
+    idle.expect(&[("CONFIG SET timeout 1", "+OK")]);
+    assert_eq!(idle.rest(), "");
+    site.client().expect(&[
+        ("CONFIG SET timeout 0", "+OK"),
+        ("PUBLISH news x", ":1"),
+        ("RPUSH jobs a", ":1"),
+    ]);
+    assert_eq!(blocked.reply(), "*[\"jobs\" \"a\"]");
+}
+
+#[test]
+fn no_touch_leaves_the_frequency_of_keys_unchanged() {
+    let site = Site::start("paris", "--maxmemory-policy allkeys-lfu");
+    let mut client = site.client();
+    client.expect(&[("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"), ("SET k v", "+OK")]);
+    let mut frequency_after = |commands: &[&str]| {
+        commands.iter().for_each(|command| assert!(!client.call(command).starts_with('-')));
+        client.call("OBJECT FREQ k")[1..].parse::<u32>().unwrap()
+    };
+    let first = frequency_after(&[]);
+    assert_eq!(frequency_after(&["CLIENT NO-TOUCH ON", "GET k", "GET k"]), first);
+    assert_eq!(frequency_after(&["TOUCH k"]), first + 1);
+    assert_eq!(frequency_after(&["CLIENT NO-TOUCH OFF", "GET k"]), first + 2);
+}
+
+#[test]
+fn replies_keep_their_order_around_a_long_script() {
+    let site = Site::start("paris", "--fsync always");
+    let long = "EVAL \"for i = 1, 3000000 do end return 2\" 0";
+    let replies = site.client().pipeline(&["INCR n", long, "ECHO 3"].map(str::to_owned));
+    assert_eq!(replies, [":1", ":2", "\"3\""]);
+}

@@ -48,3 +48,14 @@ fn info_and_metrics_count_what_clients_do() {
     client.expect(&[("CONFIG RESETSTAT", "+OK")]);
     assert!(client.call("INFO stats").contains("keyspace_hits:0\\r"));
 }
+
+#[test]
+fn info_shows_a_member_that_was_absent_since_the_start() {
+    let mut paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    paris.client().until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
+    tokyo.stop();
+    paris.stop();
+    paris.restart();
+    assert!(paris.client().call("INFO replication").contains("peer0:name=tokyo,link=down,"));
+}

@@ -18,7 +18,7 @@ pub(crate) struct Response {
 
 impl Site {
     /// Returns the port for HTTP, or that for metrics.
-    fn http_port(&self, path: &str) -> u16 {
+    pub(crate) fn http_port(&self, path: &str) -> u16 {
         let port = |log: &str| {
             let line = log.lines().find(|line| line.contains(" http   http") && line.ends_with(path))?;
             line.split([':', '/']).rev().nth(1)?.parse().ok()
@@ -32,14 +32,14 @@ impl Site {
     }
 
     /// Sends a request, checks the status, and returns the body.
-    fn ask(&self, line: &str, body: &str, status: u16) -> Value {
+    pub(crate) fn ask(&self, line: &str, body: &str, status: u16) -> Value {
         let response = self.request(line, "", body);
         assert_eq!(response.status, status, "{line} {body}: {}", response.body);
         response.body
     }
 }
 
-fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
+pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let host = if head.contains("Host:") { "" } else { "Host: localhost\r\n" };

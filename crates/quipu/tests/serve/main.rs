@@ -6,9 +6,11 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod blocking;
+mod buffers;
 mod client;
 mod clients;
 mod crashes;
+mod disk_errors;
 mod eviction;
 mod exact;
 mod figures;
@@ -17,6 +19,7 @@ mod formats;
 mod homes;
 mod hostile;
 mod http;
+mod http_limits;
 mod log_faults;
 mod messages;
 mod moving;
@@ -104,6 +107,23 @@ impl Site {
         let count = || self.log.lock().unwrap().matches(text).count();
         wait_for(text, || (count() > 0).then_some(()));
         assert_eq!(count(), 1);
+    }
+
+    /// Returns a number from `INFO`.
+    fn info(&self, name: &str) -> u64 {
+        let info = self.client().call("INFO everything");
+        let value = info.split(&format!("\\n{name}:")).nth(1).and_then(|rest| rest.split('\\').next());
+        value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no number `{name}` in {info}"))
+    }
+
+    /// Returns the value of a metric. `name` includes the labels, if there are any.
+    fn metric(&self, name: &str) -> f64 {
+        let mut scraper = self.client();
+        scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
+        let text = scraper.rest().replace("\\\"", "\"");
+        let value =
+            text.split("\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        value.unwrap_or_else(|| panic!("no metric `{name}` in {text}"))
     }
 
     /// Limits the size of the server's files, which has the effect of a full disk.

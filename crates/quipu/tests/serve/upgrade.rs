@@ -76,7 +76,7 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDER_FORMAT).into_os_string();
     let mut sites = upgrade(&previous, |sites| {
-        assert!(sites.iter().all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT)))
+        assert!(sites.iter().all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT)));
     });
     // An older site is refused, and both operators hear why.
     let old = Site::start_as(&previous, "rome", &format!("--peer 127.0.0.1:{}", sites[0].port));

@@ -1,0 +1,101 @@
+//! Timeouts for clients that stop sending a body, or stop reading a response.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::http::StatusCode;
+use hyper::body::Body as _;
+use tokio::io::AsyncWrite;
+use tokio::time::{Instant, Sleep, sleep, timeout_at};
+
+use super::problem::Problem;
+use crate::buffers::{Buffer, Buffers};
+use crate::stream::WriteEnd;
+
+/// The maximum size of a request's body, in bytes.
+const MAX_BODY: usize = 64 << 20;
+
+/// A body gets one more second for this many bytes, so that a slow upload completes and a trickle does not.
+const BYTES_PER_SECOND: usize = 1 << 10;
+
+/// Reads a whole body, and counts it as the client's input.
+pub(super) async fn read_body(
+    mut body: Body,
+    timeout: Duration,
+    buffers: &Buffers,
+) -> Result<Bytes, Problem> {
+    let too_large = || {
+        let detail = format!("the body has more than {MAX_BODY} bytes");
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail, "send less in one request")
+    };
+    let (begin, mut bytes) = (Instant::now(), Vec::new());
+    loop {
+        let earned = Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
+        let deadline = (begin + earned).min(Instant::now()) + timeout;
+        let Ok(frame) = timeout_at(deadline, poll_fn(|cx| Pin::new(&mut body).poll_frame(cx))).await else {
+            let cure = "send the whole body at once, or raise the setting http-timeout";
+            return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time", cure));
+        };
+        let Some(frame) = frame else { return Ok(bytes.into()) };
+        let frame = frame.map_err(|error| {
+            let detail = format!("the body is truncated or malformed: {error}");
+            Problem::new(StatusCode::BAD_REQUEST, detail, "send as many bytes as Content-Length says")
+        })?;
+        let data = frame.data_ref().map_or(&[][..], |data| data);
+        if bytes.len() + data.len() > MAX_BODY {
+            return Err(too_large());
+        }
+        bytes.extend_from_slice(data);
+        buffers.set(Buffer::Input, bytes.len());
+    }
+}
+
+/// The sending half of a connection. It fails if the client reads nothing for too long, and counts down the client's output.
+pub(super) struct TimedWriter<'a> {
+    socket: WriteEnd,
+    buffers: &'a Buffers,
+    timeout: Duration,
+    stalled: Option<Pin<Box<Sleep>>>,
+}
+
+impl<'a> TimedWriter<'a> {
+    pub(super) const fn new(socket: WriteEnd, timeout: Duration, buffers: &'a Buffers) -> Self {
+        Self { socket, buffers, timeout, stalled: None }
+    }
+
+    fn timed<T>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        if poll.is_ready() {
+            self.stalled = None;
+            return poll;
+        }
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncWrite for TimedWriter<'_> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let poll = Pin::new(&mut self.socket).poll_write(cx, bytes);
+        if let Poll::Ready(Ok(sent)) = poll {
+            self.buffers.set(Buffer::Output, self.buffers.get(Buffer::Output).saturating_sub(sent));
+        }
+        self.timed(cx, poll)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // A flush without pending bytes succeeds at once, and says nothing about the client.
+        match Pin::new(&mut self.socket).poll_flush(cx) {
+            Poll::Pending => self.timed(cx, Poll::Pending),
+            done @ Poll::Ready(_) => done,
+        }
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let poll = Pin::new(&mut self.socket).poll_shutdown(cx);
+        self.timed(cx, poll)
+    }
+}

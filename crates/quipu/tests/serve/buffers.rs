@@ -1,0 +1,130 @@
+//! No client makes the server use memory without a bound.
+
+use crate::{Client, Site, wait_for};
+
+/// Starts a site with a string `big` of one megabyte.
+fn site_with_a_large_value(options: &str) -> (Site, Client) {
+    let site = Site::start("paris", options);
+    let mut client = site.client();
+    client.expect(&[("SETRANGE big 1048575 x", ":1048576")]);
+    (site, client)
+}
+
+fn mget(megabytes: usize) -> String {
+    format!("MGET{}\r\n", " big".repeat(megabytes))
+}
+
+/// Returns the peak of the server's resident memory, in megabytes.
+fn peak(site: &Site) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10
+}
+
+#[test]
+fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
+    let (site, mut other) = site_with_a_large_value("");
+    other.expect(&[("CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"", "+OK")]);
+    let mut client = site.client();
+    client.send(format!("PING\r\n{}SET after 1\r\n", mget(4)).as_bytes());
+    assert_eq!(client.rest(), "+PONG\\r\\n");
+    site.until_reported("after `mget`: its output exceeds client-output-buffer-limit");
+    assert_eq!(site.info("client_output_buffer_limit_disconnections"), 1);
+    assert!(site.metric("quipu_output_limit_disconnections_total") > 0.0);
+    // The limit is on waiting replies, not on their sum.
+    assert_eq!(other.pipeline(&vec!["GET big".to_owned(); 5]).len(), 5);
+    other.expect(&[("EXISTS after", ":0")]);
+}
+
+#[test]
+fn a_transaction_completes_although_its_reply_is_too_large() {
+    let (site, mut client) = site_with_a_large_value("");
+    client.expect(&[("CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"", "+OK"), ("MULTI", "+OK")]);
+    client.expect(&[("INCR n", "+QUEUED"), (mget(4).trim(), "+QUEUED"), ("INCR n", "+QUEUED")]);
+    client.send(b"EXEC\r\n");
+    assert_eq!(client.rest(), "");
+    site.client().expect(&[("GET n", "\"2\"")]);
+}
+
+#[test]
+fn maxmemory_limits_a_reply_by_default() {
+    let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
+    client.send(mget(5000).as_bytes());
+    assert_eq!(client.rest(), "");
+    assert!(peak(&site) < 250, "{} MB", peak(&site));
+}
+
+#[test]
+fn output_may_exceed_the_soft_limit_only_for_a_while() {
+    let (site, mut client) = site_with_a_large_value("");
+    client.expect(&[("CONFIG SET client-output-buffer-limit \"normal 0 1mb 0\"", "+OK")]);
+    client.send(mget(30).as_bytes());
+    site.until_reported("its output exceeds client-output-buffer-limit");
+}
+
+#[test]
+fn the_largest_clients_are_evicted_when_all_exceed_their_budget() {
+    let (site, mut small) = site_with_a_large_value("");
+    small.expect(&[("CONFIG SET maxmemory-clients 45mb", "+OK")]);
+    let [mut protected, mut larger, mut smaller] = [(); 3].map(|()| site.client());
+    protected.expect(&[("CLIENT NO-EVICT ON", "+OK")]);
+    for (client, megabytes) in [(&mut protected, 50), (&mut larger, 30), (&mut smaller, 20)] {
+        client.send(mget(megabytes).as_bytes());
+    }
+    site.until_reported("all clients exceed maxmemory-clients");
+    let list = small.call("CLIENT LIST");
+    assert!(list.contains("omem=209") && !list.contains("omem=314"), "{list}");
+    small.until("CLIENT LIST", |list| list.contains("omem=524"));
+    assert_eq!(site.info("evicted_clients"), 1);
+}
+
+#[test]
+fn input_transactions_and_subscriptions_count_against_the_budget() {
+    let site = Site::start("paris", "");
+    site.client().expect(&[("CONFIG SET maxmemory-clients 1mb", "+OK")]);
+    let name = "x".repeat(60_000);
+    let each =
+        |command: &str| (0..20).map(|n| format!("{command} {n}{name}\r\n")).collect::<Vec<_>>().concat();
+    let unfinished = format!("*2\r\n$4\r\nECHO\r\n$9000000\r\n{}", name.repeat(20));
+    for (count, input) in
+        (1..).zip([unfinished, format!("MULTI\r\n{}", each("GET")), each("WATCH"), each("SUBSCRIBE")])
+    {
+        let mut stream = std::net::TcpStream::connect(("127.0.0.1", site.port)).unwrap();
+        // The server may close the connection before it has everything.
+        let _ = std::io::Write::write_all(&mut stream, input.as_bytes());
+        wait_for(&input[..9], || (site.info("evicted_clients") == count).then_some(()));
+    }
+}
+
+#[test]
+fn a_slow_reader_evicts_no_keys() {
+    let (site, mut client) = site_with_a_large_value("--maxmemory 20mb --maxmemory-policy allkeys-lru");
+    client.send(mget(40).as_bytes());
+    wait_for("the reply", || (site.info("mem_not_counted_for_evict") >= 40 << 20).then_some(()));
+    site.client().expect(&[("SET k v", "+OK"), ("DBSIZE", ":2")]);
+}
+
+#[test]
+fn a_smaller_maximum_argument_is_enforced() {
+    let site = Site::start("paris", "");
+    let mut client = site.client();
+    client.expect(&[("CONFIG SET proto-max-bulk-len 1mb", "+OK")]);
+    client.send(format!("*2\r\n$4\r\nECHO\r\n$1048577\r\n{}\r\n", "x".repeat(1_048_577)).as_bytes());
+    assert_eq!(client.rest(), "-ERR Protocol error: invalid bulk length\\r\\n");
+}
+
+#[test]
+fn short_commands_with_large_changes_wait_for_the_disk() {
+    let copies = "COPY big copy REPLACE\r\n".repeat(150);
+    for input in [
+        copies.clone(),
+        format!("CLIENT REPLY OFF\r\n{copies}CLIENT REPLY ON\r\n"),
+        format!("MULTI\r\n{copies}EXEC\r\n"),
+    ] {
+        let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
+        client.send(format!("{input}ECHO end\r\n").as_bytes());
+        while client.reply() != "\"end\"" {}
+        assert!(site.info("master_repl_offset") > 150 << 20);
+        assert!(peak(&site) < 200, "{} MB after {}", peak(&site), &input[..16]);
+    }
+}

@@ -1,0 +1,48 @@
+//! HTTP clients that are too slow, or ask for too much.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
+use serde_json::json;
+
+use crate::http::open;
+use crate::{PATIENCE, Site, wait_for};
+
+#[test]
+fn a_body_that_does_not_end_gets_a_timeout() {
+    let site = Site::start("paris", "--http 0");
+    site.client().expect(&[("CONFIG SET http-timeout 1", "+OK")]);
+    let mut stream = TcpStream::connect(("127.0.0.1", site.http_port("openapi.json"))).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream
+        .write_all(b"POST /v1/commands HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\n[")
+        .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 408") && response.contains("http-timeout"), "{response}");
+}
+
+#[test]
+fn a_client_that_does_not_read_its_response_is_disconnected() {
+    let site = Site::start("paris", "--http 0");
+    let mut client = site.client();
+    client.expect(&[("CONFIG SET http-timeout 1", "+OK"), (&format!("SET k {}", "x".repeat(60_000)), "+OK")]);
+    let command = format!("[\"MGET\"{}]", ",\"k\"".repeat(300));
+    let _unread = open(site.http_port("openapi.json"), "POST /v1/commands", "", &command);
+    wait_for("the response", || (site.info("mem_clients_normal") > 1 << 20).then_some(()));
+    client.until("INFO clients", |info| info.contains("connected_clients:1\\r"));
+}
+
+#[test]
+fn the_replies_of_a_batch_are_limited_together() {
+    let site = Site::start("paris", "--http 0");
+    let limit = "CONFIG SET client-output-buffer-limit \"normal 2500 0 0\"";
+    site.client().expect(&[(limit, "+OK"), (&format!("SET k {}", "x".repeat(1000)), "+OK")]);
+    let get = ["GET", "k"];
+    let results = site.ask("POST /v1/commands", &json!([get, get, get, ["DEL", "k"]]).to_string(), 200);
+    assert!(results[1]["result"].is_string());
+    assert_eq!(results[2]["error"], "ERR the reply is too large: the command was executed");
+    assert_eq!(results[3]["error"], "ERR this command was not executed");
+    let problem = site.ask("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
+    assert!(problem["cure"].as_str().unwrap().contains("client-output-buffer-limit"));
+}
