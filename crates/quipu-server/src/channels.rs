@@ -1,10 +1,13 @@
 //! Publishing and subscribing.
 
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use quipu_crdt::NodeName;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::clock::steady;
 use crate::server::{Client, Server};
 
 /// A message to a client that is not a reply.
@@ -59,26 +62,50 @@ impl Outbox {
     }
 }
 
+/// One client's subscription to one channel or pattern.
+struct Subscriber {
+    outbox: Outbox,
+    /// The steady clock at the subscription.
+    since: u64,
+    /// The linked sites that have sent it messages.
+    sources: RefCell<Vec<NodeName>>,
+    /// True if it may have missed a message. It gets no later ones until its connection is closed.
+    is_cut: Cell<bool>,
+}
+
+impl Subscriber {
+    fn note_source(&self, source: Option<NodeName>) {
+        let mut sources = self.sources.borrow_mut();
+        if let Some(source) = source.filter(|source| !sources.contains(source)) {
+            sources.push(source);
+        }
+    }
+}
+
 /// The subscribers of each channel and pattern.
 #[derive(Default)]
 pub(crate) struct Channels {
-    by_name: BTreeMap<Vec<u8>, Vec<Outbox>>,
-    by_pattern: BTreeMap<Vec<u8>, Vec<Outbox>>,
+    by_name: BTreeMap<Vec<u8>, Vec<Subscriber>>,
+    by_pattern: BTreeMap<Vec<u8>, Vec<Subscriber>>,
+    dropped: Cell<u64>,
+    disconnected: Cell<u64>,
 }
 
 impl Channels {
-    fn table(&mut self, is_pattern: bool) -> &mut BTreeMap<Vec<u8>, Vec<Outbox>> {
+    fn table(&mut self, is_pattern: bool) -> &mut BTreeMap<Vec<u8>, Vec<Subscriber>> {
         if is_pattern { &mut self.by_pattern } else { &mut self.by_name }
     }
 
     fn subscribe(&mut self, is_pattern: bool, name: &[u8], outbox: &Outbox) {
-        self.table(is_pattern).entry(name.to_vec()).or_default().push(outbox.clone());
+        let (sources, is_cut) = Default::default();
+        let subscriber = Subscriber { outbox: outbox.clone(), since: steady(), sources, is_cut };
+        self.table(is_pattern).entry(name.to_vec()).or_default().push(subscriber);
     }
 
     fn unsubscribe(&mut self, is_pattern: bool, name: &[u8], client: u64) {
         let table = self.table(is_pattern);
         if let Some(subscribers) = table.get_mut(name) {
-            subscribers.retain(|subscriber| subscriber.client.id != client);
+            subscribers.retain(|subscriber| subscriber.outbox.client.id != client);
             if subscribers.is_empty() {
                 table.remove(name);
             }
@@ -87,18 +114,84 @@ impl Channels {
 
     /// Sends a message to all subscribers of this site, and returns their number.
     pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
-        let (channel, payload): (Rc<[u8]>, Rc<[u8]>) = (channel.into(), payload.into());
-        let direct = self.by_name.get(&*channel).into_iter().flatten().map(|subscriber| (None, subscriber));
-        let matching = self.by_pattern.iter().filter(|(pattern, _)| quipu_store::fits(pattern, &channel));
-        let matching = matching.flat_map(|(pattern, subscribers)| {
-            let pattern: Rc<[u8]> = pattern.as_slice().into();
-            subscribers.iter().map(move |subscriber| (Some(Rc::clone(&pattern)), subscriber))
-        });
-        let receivers = direct.chain(matching).filter(|(pattern, subscriber)| {
-            let (pattern, channel, payload) = (pattern.clone(), Rc::clone(&channel), Rc::clone(&payload));
-            subscriber.send(Message::Published { pattern, channel, payload })
-        });
-        receivers.count()
+        self.publish_from(None, channel, payload)
+    }
+
+    /// Does the same with a message that may have come from another site.
+    pub(crate) fn publish_from(&self, source: Option<NodeName>, channel: &[u8], payload: &[u8]) -> usize {
+        let (mut shared, mut receivers) = (None::<(Rc<[u8]>, Rc<[u8]>)>, 0);
+        for (pattern, subscribers) in self.matching(channel) {
+            let (channel, payload) = shared.get_or_insert_with(|| (channel.into(), payload.into()));
+            let pattern: Option<Rc<[u8]>> = pattern.map(Rc::from);
+            for subscriber in subscribers {
+                let (pattern, channel, payload) = (pattern.clone(), Rc::clone(channel), Rc::clone(payload));
+                if !subscriber.is_cut.get()
+                    && subscriber.outbox.send(Message::Published { pattern, channel, payload })
+                {
+                    subscriber.note_source(source);
+                    receivers += 1;
+                } else {
+                    self.count_dropped(1);
+                    self.cut(subscriber);
+                }
+            }
+        }
+        receivers
+    }
+
+    /// Counts messages that are not delivered to a subscriber, or to a server with subscribers.
+    pub(crate) fn count_dropped(&self, messages: u64) {
+        self.dropped.update(|dropped| dropped + messages);
+    }
+
+    /// Returns the numbers of dropped messages, and of subscriptions that were ended because of them.
+    pub(crate) const fn losses(&self) -> (u64, u64) {
+        (self.dropped.get(), self.disconnected.get())
+    }
+
+    /// Disconnects the subscribers of a channel, or of all, that have missed a message at a time of the steady clock.
+    pub(crate) fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
+        let cut = |subscriber: &Subscriber| {
+            if subscriber.since <= time {
+                self.cut(subscriber);
+            }
+        };
+        match channel {
+            Some(channel) => self.matching(channel).flat_map(|(_, subscribers)| subscribers).for_each(cut),
+            None => self.everyone().for_each(cut),
+        }
+    }
+
+    /// Notes that the link to a site has ended. If it `is_broken`, the subscribers that it has served are disconnected.
+    pub(crate) fn end_source(&self, source: NodeName, is_broken: bool) {
+        for subscriber in self.everyone() {
+            let mut sources = subscriber.sources.borrow_mut();
+            if is_broken && sources.contains(&source) {
+                self.cut(subscriber);
+            }
+            sources.retain(|other| *other != source);
+        }
+    }
+
+    fn cut(&self, subscriber: &Subscriber) {
+        if !subscriber.is_cut.replace(true) {
+            self.disconnected.update(|disconnected| disconnected + 1);
+            subscriber.outbox.client.killed.notify_one();
+        }
+    }
+
+    /// Returns the subscribers of a channel, and those of each pattern that matches it.
+    fn matching<'a>(
+        &'a self,
+        channel: &'a [u8],
+    ) -> impl Iterator<Item = (Option<&'a [u8]>, &'a Vec<Subscriber>)> {
+        let direct = self.by_name.get(channel).map(|subscribers| (None, subscribers));
+        let patterns = self.by_pattern.iter().filter(|(pattern, _)| quipu_store::fits(pattern, channel));
+        direct.into_iter().chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
+    }
+
+    fn everyone(&self) -> impl Iterator<Item = &Subscriber> {
+        self.by_name.values().chain(self.by_pattern.values()).flatten()
     }
 
     /// The channels that have subscribers, with their number.
@@ -110,8 +203,8 @@ impl Channels {
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = (bool, &[u8], &Client)> {
         [false, true].into_iter().flat_map(|is_pattern| {
             let table = if is_pattern { &self.by_pattern } else { &self.by_name };
-            table.iter().flat_map(move |(name, outboxes)| {
-                outboxes.iter().map(move |outbox| (is_pattern, name.as_slice(), &*outbox.client))
+            table.iter().flat_map(move |(name, subscribers)| {
+                subscribers.iter().map(move |one| (is_pattern, name.as_slice(), &*one.outbox.client))
             })
         })
     }
@@ -169,7 +262,7 @@ impl Subscriptions {
         if self.of_kind(is_pattern).insert(name.to_vec()) {
             self.bytes += subscription_size(name);
             server.channels.subscribe(is_pattern, name, outbox);
-            server.note_subscribers(is_pattern, name);
+            server.note_subscribers(is_pattern, name, true);
         }
     }
 
@@ -177,7 +270,7 @@ impl Subscriptions {
         if self.of_kind(is_pattern).remove(name) {
             self.bytes -= subscription_size(name);
             server.channels.unsubscribe(is_pattern, name, client);
-            server.note_subscribers(is_pattern, name);
+            server.note_subscribers(is_pattern, name, false);
         }
     }
 
@@ -187,7 +280,7 @@ impl Subscriptions {
         for is_pattern in [false, true] {
             for name in std::mem::take(self.of_kind(is_pattern)) {
                 server.channels.unsubscribe(is_pattern, &name, client);
-                server.note_subscribers(is_pattern, &name);
+                server.note_subscribers(is_pattern, &name, false);
             }
         }
     }

@@ -241,7 +241,9 @@ pub(crate) async fn turn(
             Stop::Retry => {
                 let was_backlogged = server.borrow().is_backlogged.get();
                 finish(session, reader, outgoing, input).await?;
-                if !was_backlogged || server.borrow().is_backlogged.get() {
+                if session.client.is_throttled.take() {
+                    link::wait_for_room(server).await;
+                } else if !was_backlogged || server.borrow().is_backlogged.get() {
                     hold(server, &session.client, reader, input).await?;
                 }
                 server.borrow_mut().set_time(clock::wall());

@@ -33,7 +33,7 @@ impl Footprint {
             peak: server.stats.peak.max(used),
             startup: server.startup.min(used),
             clients: clients.sum(),
-            links: server.links.values().map(|link| link.memory() as u64).sum(),
+            links: server.link_memory() as u64,
             log: log(server),
             resident: resident()[0],
         }
@@ -41,7 +41,7 @@ impl Footprint {
 
     /// Returns the memory that no content needs.
     pub(crate) const fn overhead(&self) -> u64 {
-        self.startup + self.clients + self.links
+        self.startup + self.clients
     }
 
     /// Returns the memory of the content.
@@ -58,7 +58,8 @@ impl Footprint {
 /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without what the next keys will use, and
 /// without changes on their way to the log and to other sites. Removing keys would not free these.
 pub(crate) fn used_memory(server: &Server) -> u64 {
-    allocated(server).saturating_sub(server.site.store.spare_memory() as u64 + log(server))
+    let spare = server.site.store.spare_memory() + server.link_memory();
+    allocated(server).saturating_sub(spare as u64 + log(server))
 }
 
 fn log(server: &Server) -> u64 {

@@ -2,6 +2,22 @@
 //!
 //! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know the
 //! cluster's secret without revealing it.
+//!
+//! - `state.rs`: a link, and what outlasts it. `traffic.rs`: its writer and its reader.
+//! - `queues.rs`: traffic classes and chunks. `chunks.rs`: their reassembly. `window.rs`: the bytes in flight. `signal.rs`: messages about
+//!   the link itself.
+//! - `publishing.rs`: backpressure on publishers. `missed.rs`: dropped messages.
+
+mod chunks;
+mod missed;
+mod publishing;
+mod queues;
+mod signal;
+mod state;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod window;
 
 use std::error::Error;
 use std::io;
@@ -9,14 +25,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Input, Message, Peer, Reason};
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Reason};
 use quipu_store::{FrameError, Output};
-use serde_bytes::{ByteBuf, Bytes};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, copy, sink};
+use serde_bytes::ByteBuf;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
-use tokio::task::yield_now;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_rustls::rustls;
 
 use crate::clock::instant;
@@ -25,33 +40,23 @@ use crate::hello::{COMMAND, proof};
 use crate::journal::{self, SharedLog};
 use crate::resp::Writer;
 use crate::script;
-use crate::server::{Link, Post};
 use crate::shard::Handle;
 use crate::stream::{ReadEnd, Session, WriteEnd, encrypted, plain};
-use crate::subscribers::Subscribers;
 use crate::tls::{Need, name_of};
-use crate::transfer::{SILENCE, frame, patiently, receive, receive_bytes, send};
+use crate::transfer::{SILENCE, frame, patiently, receive, send};
+use traffic::{Batch, read_all, write_all};
 
-/// Longest message, in bytes.
-const LONGEST: usize = 1 << 30;
+pub(crate) use publishing::{Congestion, wait_for_room};
+pub(crate) use state::{EndedLink, Link, close_all};
 
-/// The same limit while the other end has not proved that it knows the secret.
+/// Longest message while the other end has not proved that it knows the secret, in bytes.
 const STRANGERS_LONGEST: usize = 16 << 10;
 
 /// Most published messages that may wait for a link.
 pub(crate) const POSTS: usize = 10_000;
 
-/// Approximate number of bytes that a link is given at a time.
-const BATCH: usize = 256 << 10;
-
 /// Least time between two small batches. Under load, fewer and larger messages cost less.
 const PACE: Duration = Duration::from_millis(2);
-
-/// Interval at which a link looks whether the log can be written again.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// Most bytes that are received at a time.
-const READ: usize = 64 << 10;
 
 /// Longest time between two reports.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
@@ -223,22 +228,16 @@ async fn run(
         sleep(3 * REPORT_EVERY).await;
         linked = server.borrow_mut().site.link(theirs);
     }
+    let mut batch = Batch::default();
     let result = match linked {
         Ok(false) => return,
         Ok(true) => {
-            let (sender, posts) = mpsc::channel(POSTS);
-            {
-                let mut server = server.borrow_mut();
-                let subscribers = Subscribers::new(&server.channels, theirs.formats.1);
-                server.links.insert(name, Link::new(sender, subscribers, way.is_encrypted()));
-            }
+            let wake = server.borrow_mut().add_link(name, theirs.formats.1, way.is_encrypted());
             let result = tokio::select! {
-                result = write_all(server, &mut writer, name, posts) => result,
+                result = write_all(server, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(server, &mut reader, name) => result,
             };
-            let mut server = server.borrow_mut();
-            server.links.remove(&name);
-            server.step(Input::Unlinked(name));
+            server.borrow_mut().remove_link(name);
             result
         }
         Err(reason) => Err(error(reason)),
@@ -263,10 +262,12 @@ async fn run(
         // The reason can get lost if the connection is closed before the other end has read it.
         let farewell = async {
             let problem = Message::Problem(&error.to_string()).encode();
+            writer.write_all(batch.rest()).await?;
             writer.write_all(&frame(Vec::new(), &problem)?).await?;
             writer.shutdown().await?;
             copy(&mut reader, &mut sink()).await
         };
+        // The reason was reported here, whether or not it arrives there.
         let _ = patiently(farewell).await;
     }
 }
@@ -277,75 +278,8 @@ pub(crate) fn error(reason: Reason) -> io::Error {
     io::Error::new(kind, reason.text)
 }
 
-/// Offers room to the site's machine, and sends its messages and those that clients have published.
-async fn write_all(
-    server: &Rc<Handle>,
-    writer: &mut (impl AsyncWrite + Unpin),
-    name: NodeName,
-    mut posts: mpsc::Receiver<Post>,
-) -> io::Result<()> {
-    let mut news = server.borrow().news.subscribe();
-    loop {
-        wait_for_script(server).await;
-        let begin = instant();
-        let (messages, is_idle) = {
-            let mut server = server.borrow_mut();
-            server.commit();
-            server.step(Input::Room(name, BATCH));
-            let messages = server.take_messages(name)?;
-            let are_told = server.links.get(&name).is_none_or(|link| link.subscribers.are_told());
-            (messages, are_told && server.site.peer(name).is_none_or(Peer::is_idle))
-        };
-        let bytes = messages.len();
-        writer.write_all(&messages).await?;
-        writer.flush().await?;
-        drop(messages);
-        let mut post = posts.try_recv().ok();
-        if is_idle && post.is_none() {
-            tokio::select! {
-                _ = timeout(REPORT_EVERY, news.changed()) => {}
-                next = posts.recv() => post = next,
-            }
-        }
-        while let Some((channel, payload)) = post {
-            let (channel, payload) = (Bytes::new(&channel), Bytes::new(&payload));
-            let message = Message::Published { channel, payload }.encode();
-            writer.write_all(&frame(Vec::new(), &message)?).await?;
-            writer.flush().await?;
-            post = posts.try_recv().ok();
-        }
-        if bytes < BATCH / 2 {
-            sleep(PACE.saturating_sub(begin.elapsed())).await;
-        } else {
-            // The socket may accept one batch after the other, and clients must get their turn.
-            yield_now().await;
-        }
-    }
-}
-
-async fn read_all(
-    server: &Rc<Handle>,
-    reader: &mut (impl AsyncRead + Unpin),
-    name: NodeName,
-) -> io::Result<()> {
-    let reader = &mut BufReader::with_capacity(READ, reader);
-    let mut received = 0;
-    loop {
-        let message = receive_bytes(reader, LONGEST).await?;
-        received += message.len();
-        if received >= BATCH {
-            received = 0;
-            yield_now().await;
-        }
-        // The other site would take what is only in memory for saved.
-        while server.borrow().log.disk().has_problem() {
-            sleep(PAUSE).await;
-        }
-        wait_for_script(server).await;
-        let mut server = server.borrow_mut();
-        server.step(Input::Received(name, &message));
-        server.check_link(name)?;
-    }
+fn damaged() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
 }
 
 /// Waits until no script is paused: the store must not change before its end.

@@ -82,6 +82,7 @@ impl FileLog {
             let Some(kept) = self.recent.pop_front() else { break };
             self.recent_bytes -= kept.frame.bytes.capacity();
         }
+        self.read.take_if(|kept| kept.next <= needed);
         if self.recent.is_empty() {
             self.recent = VecDeque::new();
         }
@@ -91,7 +92,8 @@ impl FileLog {
     pub(crate) fn memory(&self) -> usize {
         let unsynced = self.end.saturating_sub(self.disk.synced()).max(self.disk.memory());
         let unsynced = usize::try_from(unsynced).unwrap_or(0);
-        self.unwritten.capacity() + self.recent.capacity() * size_of::<Kept>() + self.recent_bytes + unsynced
+        let frames = self.recent_bytes + self.read.as_ref().map_or(0, |kept| kept.frame.bytes.capacity());
+        self.unwritten.capacity() + self.recent.capacity() * size_of::<Kept>() + frames + unsynced
     }
 
     /// Returns the keys that frames change which the operating system does not have.

@@ -113,6 +113,11 @@ fn faults(server: &Server, text: &mut String) {
 
 /// Writes the state of the other sites, and of the log that all share.
 fn links(server: &mut Server, text: &mut String) {
+    let (dropped, disconnected) = server.channels.losses();
+    head(text, "quipu_pubsub_dropped_total", "counter", "Messages not delivered to a subscriber or a site");
+    let _ = writeln!(text, "quipu_pubsub_dropped_total {dropped}");
+    head(text, "quipu_pubsub_disconnected_total", "counter", "Subscriptions ended after a possible loss");
+    let _ = writeln!(text, "quipu_pubsub_disconnected_total {disconnected}");
     let members = members(server);
     head(text, "quipu_peer_up", "gauge", "1 if the site is linked");
     for Member { site, is_up, .. } in &members {

@@ -2,15 +2,13 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use quipu_crdt::NodeName;
-use quipu_site::{CopyStep, Effect, Input, Log, READERS, Reason, Refusal, Site};
+use quipu_site::{CopyStep, Effect, Input, Log, READERS, Refusal, Site};
 use quipu_store::{Command, RESERVED};
 use tokio::sync::Notify;
-use tokio::sync::mpsc::{Sender, UnboundedSender};
+use tokio::sync::mpsc::UnboundedSender;
 
 use crate::StartError;
 use crate::acl::Acl;
@@ -22,7 +20,7 @@ use crate::config::Config;
 use crate::events::Events;
 use crate::housekeeping::Chore;
 use crate::latency::Latency;
-use crate::link;
+use crate::link::Congestion;
 use crate::log::FileLog;
 use crate::moving::Following;
 use crate::pause::Pause;
@@ -31,10 +29,8 @@ use crate::reports::Level;
 use crate::script::Running;
 use crate::shard::Shard;
 use crate::stats::Stats;
-use crate::subscribers::Subscribers;
 use crate::tls::Keys;
 use crate::tracking::Tracking;
-use crate::transfer::frame;
 use crate::usage::Usage;
 
 /// The state that all connections share. Only one thread uses it.
@@ -54,6 +50,7 @@ pub(crate) struct Server {
     /// True if the port answers scrapers on other machines.
     pub(crate) has_open_metrics: bool,
     pub(crate) channels: Channels,
+    pub(crate) congestion: Congestion,
     pub(crate) clients: BTreeMap<u64, Rc<Client>>,
     pub(crate) budget: Rc<Budget>,
     /// The settings `timeout` and `tcp-keepalive`, in seconds. 0 turns them off.
@@ -126,6 +123,8 @@ pub(crate) struct Client {
     pub(crate) messages: OnceCell<UnboundedSender<Message>>,
     pub(crate) state: Cell<ClientState>,
     pub(crate) block: Cell<Block>,
+    /// True if the next command waits for room in a queue of published messages.
+    pub(crate) is_throttled: Cell<bool>,
     /// Wakes the client if `CLIENT UNBLOCK` has changed `block`, or there is an element for it.
     pub(crate) unblocked: Notify,
     /// Ends the connection.
@@ -163,29 +162,6 @@ pub(crate) enum Block {
     Failed,
 }
 
-/// A connection to another site.
-pub(crate) struct Link {
-    /// Messages for the site, each after its length.
-    messages: Vec<u8>,
-    /// The reason for which the machine ends the link.
-    end: Option<Reason>,
-    /// The queue of published messages for the site.
-    posts: Sender<Post>,
-    pub(crate) subscribers: Subscribers,
-    pub(crate) is_encrypted: bool,
-}
-
-impl Link {
-    pub(crate) const fn new(posts: Sender<Post>, subscribers: Subscribers, is_encrypted: bool) -> Self {
-        Self { messages: Vec::new(), end: None, posts, subscribers, is_encrypted }
-    }
-
-    /// Returns the memory of the messages for the site.
-    pub(crate) const fn memory(&self) -> usize {
-        self.messages.capacity()
-    }
-}
-
 /// A published message on its way to another site: channel and payload.
 pub(crate) type Post = (Rc<[u8]>, Rc<[u8]>);
 
@@ -203,6 +179,7 @@ impl Server {
             keys: Keys::default(),
             has_open_metrics: false,
             channels: Channels::default(),
+            congestion: Congestion::default(),
             clients: BTreeMap::new(),
             budget: Rc::new(Budget::of_machine()),
             idle_timeout: 0,
@@ -292,10 +269,7 @@ impl Server {
                 if name.as_str() == READERS {
                     return self.send_to_readers(message);
                 }
-                if let Some(link) = self.links.get_mut(&name) {
-                    // The machine makes no message of 4 GB.
-                    link.messages = frame(std::mem::take(&mut link.messages), &message).unwrap_or_default();
-                }
+                self.send_to_site(name, message);
             }
             Effect::Unlink(name, reason) => {
                 if let Some(link) = self.links.get_mut(&name) {
@@ -327,7 +301,10 @@ impl Server {
                 self.confirmed.send_modify(|times| *times += 1);
                 self.free_frames();
             }
-            Effect::Publish { channel, payload } => _ = self.channels.publish(&channel, &payload),
+            Effect::Publish { channel, payload } => {
+                self.channels.publish(&channel, &payload);
+                self.miss_at_unlinked(&channel);
+            }
             Effect::Subscribers(name, numbers) => {
                 if let Some(link) = self.links.get_mut(&name) {
                     link.subscribers.learn(numbers);
@@ -335,23 +312,6 @@ impl Server {
             }
             Effect::Tell(name, state) => self.reports.state(name.as_str(), &state),
         }
-    }
-
-    /// Takes the messages that wait for a site, or returns the reason for which its link ends.
-    pub(crate) fn take_messages(&mut self, name: NodeName) -> io::Result<Vec<u8>> {
-        self.check_link(name)?;
-        let Some(link) = self.shard.links.get_mut(&name) else { return Ok(Vec::new()) };
-        let messages = std::mem::take(&mut link.messages);
-        match link.subscribers.message(&self.channels) {
-            Some(message) => frame(messages, &message),
-            None => Ok(messages),
-        }
-    }
-
-    /// Returns the reason for which the machine ends a link, if there is one.
-    pub(crate) fn check_link(&mut self, name: NodeName) -> io::Result<()> {
-        let end = self.links.get_mut(&name).and_then(|link| link.end.take());
-        end.map_or(Ok(()), |reason| Err(link::error(reason)))
     }
 
     /// Returns the reason for which commands on keys are currently refused: all of them, those that write, or those that
@@ -399,17 +359,6 @@ impl Server {
         }
     }
 
-    /// Sends a message to all linked sites. A site that does not keep up misses it.
-    pub(crate) fn publish_elsewhere(&self, channel: &[u8], payload: &[u8]) {
-        if self.config.log.is_some() && self.ranges.is_none() {
-            self.publish_to_readers(channel, payload);
-        }
-        if !self.links.is_empty() {
-            let post: Post = (channel.into(), payload.into());
-            self.links.values().for_each(|link| _ = link.posts.try_send(post.clone()));
-        }
-    }
-
     /// Sets the store's clock, which stands still for a script.
     pub(crate) fn set_time(&mut self, now: u64) {
         if !self.has_script() {
@@ -419,6 +368,7 @@ impl Server {
 
     /// Does the periodic work, every tenth of a second.
     pub(crate) fn tick(&mut self) {
+        self.tend_links();
         if self.has_script() {
             return;
         }

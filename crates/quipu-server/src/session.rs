@@ -157,6 +157,8 @@ impl Session {
             && server.is_paused(self, command)
         {
             return After::Retry;
+        } else if server.congestion.is_any() && server.throttles(self, command, words) {
+            return After::Retry;
         } else if self.transaction.is_open() && !command.is(commands::AT_ONCE) {
             match self.transaction.push(command, words) {
                 Ok(()) => self.out.status("QUEUED"),

@@ -17,12 +17,13 @@ use tokio::sync::{Notify, watch};
 
 use crate::eviction::Eviction;
 use crate::journal::Session;
+use crate::link::{EndedLink, Link};
 use crate::log::FileLog;
 use crate::moving::Saves;
 use crate::outgoing::Held;
 use crate::queues::Queues;
 use crate::reports::Reports;
-use crate::server::{Client, Link, Server};
+use crate::server::{Client, Server};
 
 pub(crate) struct Shard {
     /// The number of the range, or 0 for all keys.
@@ -36,6 +37,7 @@ pub(crate) struct Shard {
     pub(crate) log: FileLog,
     /// The connections to other sites.
     pub(crate) links: BTreeMap<NodeName, Link>,
+    pub(crate) ended_links: BTreeMap<NodeName, EndedLink>,
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedSender<String>,
     /// Requests to the engine of the journal, and the other end for the task that carries them out.
@@ -91,6 +93,7 @@ impl Shard {
             site,
             log,
             links: BTreeMap::new(),
+            ended_links: BTreeMap::new(),
             dials,
             asks,
             asked: Some(asked),

@@ -8,7 +8,7 @@ use quipu_site::Log;
 use crate::ranges::Ranges;
 use crate::reports::Level;
 use crate::shard::Handle;
-use crate::{StartError, clock, journal};
+use crate::{StartError, clock, journal, link};
 
 /// Longest time that a stop waits for the next home.
 const HAND_OVER: Duration = Duration::from_secs(1);
@@ -126,6 +126,7 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
             tokio::time::sleep(QUIET).await;
         }
         hand_on(&shard).await;
+        link::close_all(&shard).await;
         journal::leave(&shard).await;
     }
     let mut result = Ok(());

@@ -2,7 +2,7 @@
 //!
 //! Linked sites tell each other which numbers have changed, so a message needs no question.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quipu_site::Message;
 use quipu_store::lean;
@@ -25,19 +25,21 @@ type Name = (bool, Vec<u8>);
 pub(crate) struct Subscribers {
     /// The numbers at the other site.
     theirs: BTreeMap<Name, u64>,
-    /// The names whose number here has changed. `None` if the other site runs an earlier release.
-    untold: Option<BTreeSet<Name>>,
+    /// The names whose number here has changed, each with true if the other site knows of no subscriber. `None` if that site runs
+    /// an earlier release.
+    untold: Option<BTreeMap<Name, bool>>,
 }
 
 impl Subscribers {
     /// Returns the state of a new link to a site that reads formats up to `newest`.
     pub(crate) fn new(channels: &Channels, newest: u8) -> Self {
-        Self { theirs: BTreeMap::new(), untold: (newest >= TOLD).then(|| lean::collect(channels.all())) }
+        let untold = (newest >= TOLD).then(|| lean::collect(channels.all().map(|name| (name, true))));
+        Self { theirs: BTreeMap::new(), untold }
     }
 
     /// Returns true if the other site knows all numbers.
     pub(crate) fn are_told(&self) -> bool {
-        self.untold.as_ref().is_none_or(BTreeSet::is_empty)
+        self.untold.as_ref().is_none_or(BTreeMap::is_empty)
     }
 
     /// Returns the next message with changed numbers, if there are any.
@@ -45,7 +47,7 @@ impl Subscribers {
         let untold = self.untold.as_mut().filter(|untold| !untold.is_empty())?;
         let (mut names, mut size) = (Vec::new(), 0);
         while size < FULL
-            && let Some(name) = untold.pop_first()
+            && let Some((name, _)) = untold.pop_first()
         {
             size += NAME + name.1.len();
             names.push(name);
@@ -66,12 +68,25 @@ impl Subscribers {
         }
     }
 
+    /// Returns true unless the other site is known to have no subscriber of a channel.
+    pub(crate) fn may_receive(&self, channel: &[u8]) -> bool {
+        self.untold.is_none() || self.receivers_of(channel) > 0
+    }
+
+    /// Frees what is not needed after the link's end. The subscribers of a site that `is_gone` miss nothing.
+    pub(crate) fn end(&mut self, is_gone: bool) {
+        self.untold = None;
+        if is_gone {
+            self.theirs.clear();
+        }
+    }
+
     fn subscribers_of(&self, channel: &[u8]) -> u64 {
         self.theirs.get(&(false, channel.to_vec())).copied().unwrap_or(0)
     }
 
     /// Returns the number of clients at the other site that receive a message, as Redis counts them.
-    fn receivers_of(&self, channel: &[u8]) -> u64 {
+    pub(crate) fn receivers_of(&self, channel: &[u8]) -> u64 {
         let patterns = self.theirs.range((true, Vec::new())..);
         let matching = patterns.filter(|((_, pattern), _)| quipu_store::fits(pattern, channel));
         self.subscribers_of(channel) + matching.map(|(_, number)| number).sum::<u64>()
@@ -79,14 +94,20 @@ impl Subscribers {
 }
 
 impl Server {
-    /// Notes that the number of subscribers here has changed.
-    pub(crate) fn note_subscribers(&mut self, is_pattern: bool, name: &[u8]) {
+    /// Notes that the number of subscribers here has grown or shrunk by one.
+    pub(crate) fn note_subscribers(&mut self, is_pattern: bool, name: &[u8], has_grown: bool) {
         if self.links.is_empty() {
             return;
         }
+        let number = self.channels.subscribers_of(is_pattern, name);
         let links = self.links.values_mut();
         for untold in links.filter_map(|link| link.subscribers.untold.as_mut()) {
-            untold.insert((is_pattern, name.to_vec()));
+            // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
+            let name = (is_pattern, name.to_vec());
+            let is_unknown = untold.remove(&name).unwrap_or(has_grown && number == 1);
+            if number > 0 || !is_unknown {
+                untold.insert(name, is_unknown);
+            }
         }
         self.news.send_modify(|times| *times += 1);
     }
@@ -98,14 +119,17 @@ impl Server {
     }
 
     /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
-    pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> i64 {
+    pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> i64 {
         let receivers = self.channels.publish(channel, payload);
         if let Some(ranges) = &self.ranges {
             // As in Redis Cluster, only receivers at this server count.
             ranges.relay(channel, payload);
             return total(receivers, std::iter::empty());
         }
-        self.publish_elsewhere(channel, payload);
+        if self.config.log.is_some() {
+            self.publish_to_readers(channel, payload);
+        }
+        self.publish_on_links(channel, payload);
         total(receivers, self.links.values().map(|link| link.subscribers.receivers_of(channel)))
     }
 }

@@ -80,8 +80,8 @@ mod waiting;
 pub use homes::{Place, SEVERAL};
 pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};
-pub use message::{Hello, Message};
-pub use peer::Peer;
+pub use message::{Class, Hello, Message};
+pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
 pub use site::{
     CLOCKS_DIFFER, CopyStep, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site,

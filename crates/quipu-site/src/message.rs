@@ -95,7 +95,45 @@ pub enum Message<'a> {
     Read(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
 }
 
+/// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// Reports, which go first.
+    Heartbeat = 0,
+    /// Requests to homes, and all messages without a class of their own.
+    Request = 1,
+    /// Frames and snapshots. A site sends only one of the two at a time.
+    Data = 2,
+    /// Published messages.
+    PubSub = 3,
+}
+
+impl Class {
+    /// The number of classes.
+    pub const COUNT: usize = 4;
+
+    /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
+    pub const fn of(message: &[u8]) -> Self {
+        match message {
+            [0, ..] => Self::Heartbeat,
+            [1..=4, ..] => Self::Data,
+            [5, ..] => Self::PubSub,
+            _ => Self::Request,
+        }
+    }
+}
+
 impl<'a> Message<'a> {
+    /// Returns true if bytes are the beginning of an encoded [`Message::Frame`].
+    pub const fn is_frame(bytes: &[u8]) -> bool {
+        matches!(bytes, [1, ..])
+    }
+
+    /// Returns true for an encoded [`Message::Lacks`] or [`Message::Away`]. They are repeated, so a busy link may skip them.
+    pub const fn is_periodic(message: &[u8]) -> bool {
+        matches!(message, [7 | 8, ..])
+    }
+
     /// Decodes a message. Returns `None` if the bytes are damaged.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
@@ -105,9 +143,10 @@ impl<'a> Message<'a> {
     pub fn encode(&self) -> Vec<u8> {
         let content = match self {
             Self::Frame(bytes) | Self::CopyHead(bytes) | Self::CopyPiece(bytes) => bytes.len(),
-            _ => 0,
+            Self::Published { channel, payload } => channel.len() + payload.len(),
+            _ => 48,
         };
-        let room = Vec::with_capacity(content + 64);
+        let room = Vec::with_capacity(content + 16);
         postcard::to_extend(self, room).expect("a message has no part that cannot be encoded")
     }
 }
@@ -187,6 +226,30 @@ mod tests {
         assert!(reason(FORMAT + 1).starts_with("a newer Quipu uses format"));
         assert!(reason(OLDEST - 1).starts_with("an older Quipu uses format"));
         assert_eq!(reason(Hello::BEGIN), "damaged at byte 1");
+    }
+
+    #[test]
+    fn the_first_byte_shows_the_kind_of_a_message() {
+        let (life, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
+        for (message, class) in [
+            (Message::Report { life, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
+            (Message::Frame(bytes), Class::Data),
+            (Message::CopyHead(bytes), Class::Data),
+            (Message::CopyPiece(bytes), Class::Data),
+            (Message::CopyEnd(bytes), Class::Data),
+            (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
+            (Message::Lacks(bytes), Class::Request),
+            (Message::Away { time: 0, members: Vec::new() }, Class::Request),
+            (Message::Requests { life, version: bytes, before: 0, requests: Vec::new() }, Class::Request),
+        ] {
+            let encoded = message.encode();
+            assert_eq!(Class::of(&encoded), class);
+            assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
+            assert_eq!(
+                Message::is_periodic(&encoded),
+                matches!(message, Message::Lacks(_) | Message::Away { .. })
+            );
+        }
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Links to other sites: what each site has, and what it is sent.
 
+mod backlog;
+
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
@@ -12,6 +14,8 @@ use crate::log::Log;
 use crate::message::{Hello, Message};
 use crate::progress::Progress;
 use crate::site::{CLOCKS_DIFFER, Effect, IN_SYNC, Now, Reason};
+
+pub use backlog::Backlog;
 
 /// Time for which a site may lack changes that the log no longer has, before it receives all content again, in
 /// milliseconds. Another site could have the changes.
@@ -52,6 +56,7 @@ pub struct Peer {
     /// True once both sites had all that the other one had at some time since this start.
     pub(crate) was_level: bool,
     is_idle: bool,
+    backlog: Backlog,
     /// The time at which the latest link ended.
     pub(crate) unlinked: Option<u64>,
     /// The site's clock when it last told which members have no link to it, and since when.
@@ -221,8 +226,8 @@ impl Site {
             if matches!(peer.sending, Sending::Wanted) {
                 peer.copied_until = Some(log.end());
             }
-            peer.is_idle = false;
-            return self.send_copy(name, room, out);
+            peer.is_idle = peer.backlog.has_data;
+            return if peer.is_idle { Ok(()) } else { self.send_copy(name, room, out) };
         }
         // After a copy, the site writes as a new life, and its progress begins anew.
         let has_copy = peer.progress.version().includes(&peer.copied);
@@ -235,6 +240,7 @@ impl Site {
             self.next_ask = now.steady + GAP;
             out.push(Effect::Send(name, Message::Stuck.encode()));
         }
+        let backlog = peer.backlog;
         let report = Message::Report {
             life: self.store.id(),
             version: Bytes::new(&version),
@@ -246,8 +252,10 @@ impl Site {
         if !self.send_frames(name, room, log, now, out) {
             return Ok(());
         }
-        self.send_read(name, out);
-        self.send_requests(name, now, out);
+        if !backlog.has_requests {
+            self.send_read(name, out);
+            self.send_requests(name, now, out);
+        }
         self.trade(log, now, out);
         self.ask_for_pieces(name, out);
         Ok(())
@@ -272,6 +280,11 @@ impl Site {
             }
             return true;
         }
+        if peer.backlog.has_data {
+            peer.is_idle = true;
+            peer.progress.note_queued(now.steady);
+            return true;
+        }
         let mut send = |frame: &Frame| {
             out.push(Effect::Send(name, Message::Frame(Bytes::new(&frame.bytes)).encode()));
         };
@@ -287,7 +300,7 @@ impl Site {
         };
         peer.is_idle = size == 0 && !peer.progress.is_reading();
         peer.note_known(out);
-        if size == 0 && self.has_gap(name, log, now) {
+        if self.has_gap(name, log, now) {
             let problem = format!(
                 "{name} lacks changes that the log of {me} no longer has: it receives a full snapshot"
             );
@@ -318,7 +331,7 @@ impl Site {
 
     /// Returns true if a site lacks changes that the log no longer has, and nobody else has sent them for a while. This
     /// happens if the site was forgotten and returns, or if its folder is an old copy.
-    fn has_gap(&mut self, name: NodeName, log: &mut impl Log, now: Now) -> bool {
+    fn has_gap(&mut self, name: NodeName, log: &impl Log, now: Now) -> bool {
         let (is_loading, version) = (self.is_loading(), self.store.version());
         let Some(peer) = self.peers.get_mut(&name) else { return false };
         let has_copy = peer.progress.version().includes(&peer.copied);
@@ -435,49 +448,4 @@ struct Report {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::copies::tests::site;
-    use crate::{Input, MemoryLog};
-
-    #[test]
-    fn a_clock_that_is_off_is_told() {
-        let (mut paris, mut log) = (site("paris"), MemoryLog::default());
-        let hello = site("tokyo").hello(0, Vec::new());
-        assert_eq!(paris.link(&hello), Ok(true));
-        let version = wire::encode(&VersionVector::default());
-        for (time, state) in [(1_000_000, IN_SYNC), (1_010_001, CLOCKS_DIFFER), (989_999, CLOCKS_DIFFER)] {
-            let version = Bytes::new(&version);
-            let report = Message::Report { life: hello.life, version, time, sent: time, arrived: 0 }.encode();
-            let (now, mut out) = (Now { wall: 1_000_000, steady: 1 }, Vec::new());
-            // A report that was sent earlier than the last one does not count.
-            paris.unlink("tokyo".into());
-            assert_eq!(paris.link(&hello), Ok(true));
-            paris.step(Input::Received("tokyo".into(), &report), &mut log, now, &mut out);
-            assert!(out.contains(&Effect::Tell("tokyo".into(), state.into())), "{out:?}");
-        }
-    }
-
-    /// The site can have flushed before it received a frame. Its flush can arrive after its report, and then needs the frame.
-    #[test]
-    fn the_log_is_kept_until_all_that_a_site_had_is_here() {
-        let (mut paris, mut tokyo, mut log) = (site("paris"), site("tokyo"), MemoryLog::default());
-        let hello = tokyo.hello(0, Vec::new());
-        assert_eq!(paris.link(&hello), Ok(true));
-        paris.commit(&mut log, Now::default());
-        let frames: Vec<_> = tokyo.store.take_frames().collect();
-        let version = wire::encode(&paris.store.version().joined(&tokyo.store.version()));
-        let version = Bytes::new(&version);
-        let report = Message::Report { life: hello.life, version, time: 1, sent: 1, arrived: 0 }.encode();
-        paris.step(Input::Received("tokyo".into(), &report), &mut log, Now::default(), &mut Vec::new());
-        let needed = |paris: &mut Site| {
-            let peer = paris.peers.get_mut(&NodeName::new("tokyo")).unwrap();
-            (peer.known(), peer.needed(&paris.store))
-        };
-        assert_eq!(needed(&mut paris), (log.end(), 0));
-        for frame in frames {
-            paris.learn(frame.bytes, &mut MemoryLog::default(), Now::default()).unwrap();
-        }
-        assert_eq!(needed(&mut paris), (log.end(), log.end()));
-    }
-}
+mod tests;

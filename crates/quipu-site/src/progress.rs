@@ -22,6 +22,9 @@ const PASS_ON_AFTER: u64 = 300;
 /// Time without progress of a peer after which everything that it lacks is sent again, in milliseconds.
 const AGAIN_AFTER: u64 = 1500;
 
+/// Bytes in flight that add a millisecond to [`AGAIN_AFTER`]. A peer confirms a frame only once it has applied and written it.
+const BYTES_PER_MS: u64 = 10_000;
+
 /// Number of bytes in flight to a peer at which sending pauses.
 const WINDOW: usize = 4 << 20;
 
@@ -51,6 +54,18 @@ pub(crate) struct Progress {
     arrived: u64,
     /// The latest call of [`Progress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
+    /// The first frame that the peer lacked at the latest look.
+    lacked: Option<Lacked>,
+}
+
+/// The header of a frame in the log. Every report is compared with it, and a large frame would take long to read again.
+#[derive(Clone, Debug)]
+struct Lacked {
+    position: u64,
+    next: u64,
+    last: (ReplicaId, u64),
+    /// The changes that the frame builds on.
+    needs: Vec<(ReplicaId, u64)>,
 }
 
 impl Progress {
@@ -74,6 +89,11 @@ impl Progress {
     /// Prepares for a new connection to the peer. What was on its way over the previous one may be lost.
     pub(crate) const fn reconnect(&mut self) {
         (self.own, self.others, self.on_the_way) = (self.known, self.known, 0);
+    }
+
+    /// Notes that frames still wait in the link. Reports overtake them, and so do not show that they are lost.
+    pub(crate) const fn note_queued(&mut self, now: u64) {
+        (self.sent, self.in_transit, self.heard) = (now, now, now);
     }
 
     /// Returns all changes that the peer has reported.
@@ -110,9 +130,10 @@ impl Progress {
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
         let mut steps = self.pass_known(log)?;
+        let patience = AGAIN_AFTER + self.on_the_way as u64 / BYTES_PER_MS;
         if self.known == log.end() {
             self.heard = now;
-        } else if now.saturating_sub(self.heard) >= AGAIN_AFTER && self.arrived > self.in_transit {
+        } else if now.saturating_sub(self.heard) >= patience && self.arrived > self.in_transit {
             (self.own, self.others, self.on_the_way, self.heard) = (self.known, self.known, 0, now);
         }
         self.own = self.own.max(self.known);
@@ -146,7 +167,7 @@ impl Progress {
         self.known = self.known.max(log.begin());
         let mut steps = STEPS;
         while steps > 0
-            && let Some(after) = self.known_at(log, self.known)?
+            && let Some(after) = self.after_known(log)?
         {
             self.known = after;
             steps -= 1;
@@ -184,18 +205,29 @@ impl Progress {
         Ok(None)
     }
 
-    /// Returns the position after the frame at `position`, if the peer has that frame.
-    fn known_at(&self, log: &mut impl Log, position: u64) -> Result<Option<u64>, Forgotten> {
+    /// Returns the position after the frame at `known`, if the peer has that frame.
+    fn after_known(&mut self, log: &mut impl Log) -> Result<Option<u64>, Forgotten> {
+        let position = self.known;
         if position >= log.end() {
             return Ok(None);
         }
+        if let Some(lacked) = self.lacked.as_ref().filter(|lacked| lacked.position == position) {
+            return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
+        }
         let Entry { frame, next, .. } = log.read(position).ok_or(Forgotten)?;
-        Ok(self.has_frame(frame).then_some(next))
+        if self.has_frame(frame) {
+            return Ok(Some(next));
+        }
+        // The log holds only valid frames.
+        let mut needs = frame.seen().unwrap_or_default();
+        needs.push((frame.life, frame.first - 1));
+        self.lacked = Some(Lacked { position, next, last: (frame.life, frame.last), needs });
+        Ok(None)
     }
 
     /// True if the peer lacks a change from before the log's beginning. The peer cannot apply later changes until it
     /// gets that one from another site. `version` is the version of everything up to the log's end.
-    pub(crate) fn lacks_forgotten(&self, log: &mut impl Log, version: &VersionVector) -> bool {
+    pub(crate) fn lacks_forgotten(&self, log: &impl Log, version: &VersionVector) -> bool {
         if self.life.is_none() {
             return false;
         }
@@ -203,12 +235,13 @@ impl Progress {
             return !self.version.includes(version);
         }
         // The peer has all earlier frames of the log, so whatever else this frame builds on is older.
-        log.read(self.known).is_some_and(|Entry { frame, .. }| {
-            let lacks = |(id, number): &(ReplicaId, u64)| self.version.of(*id) < *number;
-            !self.has_frame(frame)
-                && (lacks(&(frame.life, frame.first - 1))
-                    || frame.seen().is_ok_and(|seen| seen.iter().any(lacks)))
+        self.lacked.as_ref().is_some_and(|Lacked { position, last, needs, .. }| {
+            *position == self.known && self.lacks(last) && needs.iter().any(|change| self.lacks(change))
         })
+    }
+
+    fn lacks(&self, (life, number): &(ReplicaId, u64)) -> bool {
+        self.version.of(*life) < *number
     }
 
     fn has_frame(&self, frame: &Frame) -> bool {
@@ -286,6 +319,22 @@ mod tests {
         let sent: usize = (1..600).map(|tenth| call(100 * tenth, 100)).sum();
         assert_eq!(sent, 1);
         assert_eq!(call(60_000, 59_900), 1);
+    }
+
+    #[test]
+    fn a_frame_that_reports_overtake_is_neither_sent_nor_read_again() {
+        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
+        let (mut log, mut peer, nothing) =
+            (Frames::new(me, 1), Progress::default(), VersionVector::default());
+        peer.has(other, &nothing, 0, 100);
+        assert_eq!(sent(&mut peer, &mut log, me, 100), 1);
+        log.reads = 0;
+        for now in (200..=60_000).step_by(100) {
+            peer.note_queued(now);
+            peer.has(other, &nothing, now, now);
+            peer.pass_known(&mut log).unwrap();
+        }
+        assert_eq!((sent(&mut peer, &mut log, me, 70_000), log.reads), (0, 0));
     }
 
     #[test]

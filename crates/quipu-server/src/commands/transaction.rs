@@ -65,6 +65,11 @@ impl Transaction {
         }
     }
 
+    /// Returns the queued commands.
+    pub(crate) fn commands(&self) -> std::slice::Iter<'_, (Known, Vec<Vec<u8>>)> {
+        if let Stage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
+    }
+
     /// Makes `EXEC` fail, if a transaction is open.
     pub(crate) const fn spoil(&mut self) {
         self.is_broken = self.is_open();

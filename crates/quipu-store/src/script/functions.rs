@@ -137,6 +137,11 @@ impl Store {
         self.libraries().all.values().map(|library| &library.code[..])
     }
 
+    /// Returns the code of the library that has a function.
+    pub fn function_code(&self, name: &[u8]) -> Option<&[u8]> {
+        self.libraries().find(name).map(|(_, _, library)| &library.code[..])
+    }
+
     /// Returns true if the function with this name says that it only reads.
     pub(crate) fn is_reading_function(&self, name: &[u8]) -> bool {
         self.libraries().find(name).is_some_and(|(function, ..)| function.is_reader())

@@ -1,5 +1,7 @@
 //! Several linked servers, some of which are cut off from time to time.
 
+mod links;
+
 use std::io::Write;
 use std::net::TcpListener;
 use std::process::Command;

@@ -1,0 +1,163 @@
+//! The messages that wait for a link: one queue for each traffic class. The classes take turns, and large messages go in chunks.
+
+use std::collections::VecDeque;
+use std::io;
+
+use quipu_site::Class;
+use serde_bytes::Bytes;
+
+use super::signal::Signal;
+use crate::transfer::frame;
+
+/// The size of a chunk, and of a class's turn, in bytes.
+pub(super) const CHUNK: usize = 16 << 10;
+
+/// The approximate memory of a queued message without its bytes.
+const OVERHEAD: usize = 48;
+
+/// The classes that share the window, in the order of their turns.
+const SHARING: [Class; 3] = [Class::Request, Class::Data, Class::PubSub];
+
+#[derive(Default)]
+struct Queue {
+    messages: VecDeque<Vec<u8>>,
+    /// The number of bytes of the first message that were sent.
+    offset: usize,
+    memory: usize,
+    /// The part of `memory` that belongs to messages of at most one chunk.
+    small: usize,
+}
+
+/// The queues of one link.
+#[derive(Default)]
+pub(super) struct Queues {
+    queues: [Queue; Class::COUNT],
+    /// The index in [`SHARING`] of the class whose turn is next.
+    turn: usize,
+    /// True if the other end does not know chunks.
+    sends_whole: bool,
+    /// The beginning of a frame that the other end has in part, and the length of that part.
+    resume: Option<(Vec<u8>, usize)>,
+    /// The Pub/Sub messages in flight, each with the link's position after it. Their memory still counts for their queue.
+    unacked: VecDeque<(u64, Vec<u8>)>,
+}
+
+impl Queues {
+    pub(super) fn new(has_chunks: bool) -> Self {
+        Self { sends_whole: !has_chunks, ..Self::default() }
+    }
+
+    pub(super) fn push(&mut self, class: Class, message: Vec<u8>) {
+        let queue = &mut self.queues[class as usize];
+        queue.memory += memory_of(&message);
+        queue.small += small_memory_of(&message);
+        queue.messages.push_back(message);
+    }
+
+    /// Returns true if messages of a class wait to be sent.
+    pub(super) fn has(&self, class: Class) -> bool {
+        !self.queues[class as usize].messages.is_empty()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queues.iter().all(|queue| queue.messages.is_empty())
+    }
+
+    /// Returns the memory of a class, in bytes.
+    pub(super) const fn memory_of(&self, class: Class) -> usize {
+        self.queues[class as usize].memory
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.queues.iter().map(|queue| queue.memory).sum()
+    }
+
+    /// Returns the memory of the messages of at most one chunk, except Pub/Sub.
+    pub(super) fn small_memory(&self) -> usize {
+        [Class::Heartbeat, Class::Request, Class::Data]
+            .map(|class| self.queues[class as usize].small)
+            .iter()
+            .sum()
+    }
+
+    /// Skips the first `received` bytes of the frame that begins with `prefix`, when its turn comes.
+    pub(super) fn resume(&mut self, prefix: &[u8], received: u64) {
+        self.resume = usize::try_from(received).ok().map(|received| (prefix.to_vec(), received));
+    }
+
+    /// Takes all heartbeats and about `room` bytes of other messages. `position` is the number of bytes sent so far.
+    pub(super) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
+        let mut batch = Vec::new();
+        while self.has(Class::Heartbeat) {
+            batch = self.append(Class::Heartbeat, batch, position)?;
+        }
+        let end = batch.len().saturating_add(room);
+        while batch.len() < end && !self.is_empty() {
+            let (class, end_of_turn) = (SHARING[self.turn], batch.len() + CHUNK);
+            self.turn = (self.turn + 1) % SHARING.len();
+            while batch.len() < end_of_turn && self.has(class) {
+                batch = self.append(class, batch, position)?;
+            }
+        }
+        Ok(batch)
+    }
+
+    /// Frees the Pub/Sub messages before a position of the link.
+    pub(super) fn acknowledge(&mut self, received: u64) {
+        while let Some((_, message)) = self.unacked.pop_front_if(|(end, _)| *end <= received) {
+            self.queues[Class::PubSub as usize].memory -= memory_of(&message);
+        }
+        if self.unacked.is_empty() {
+            self.unacked.shrink_to(64);
+        }
+    }
+
+    /// Returns the Pub/Sub messages that the other end has not acknowledged.
+    pub(super) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
+        let sent = self.unacked.iter().map(|(_, message)| message);
+        sent.chain(&self.queues[Class::PubSub as usize].messages).map(Vec::as_slice)
+    }
+
+    /// Appends the next message or chunk of a class.
+    fn append(&mut self, class: Class, batch: Vec<u8>, position: u64) -> io::Result<Vec<u8>> {
+        let queue = &mut self.queues[class as usize];
+        let Some(message) = queue.messages.front() else { return Ok(batch) };
+        let batch = if self.sends_whole || message.len() <= CHUNK {
+            frame(batch, message)?
+        } else {
+            let is_known = |(prefix, received): &mut (Vec<u8>, usize)| {
+                queue.offset == 0 && message.starts_with(prefix) && *received < message.len()
+            };
+            let offset = self.resume.take_if(is_known).map_or(queue.offset, |(_, received)| received);
+            queue.offset = message.len().min(offset + CHUNK);
+            let (length, bytes) = (message.len() as u64, Bytes::new(&message[offset..queue.offset]));
+            let chunk = Signal::Chunk { class: class as u8, offset: offset as u64, length, bytes };
+            let batch = frame(batch, &chunk.encode())?;
+            if queue.offset < message.len() {
+                return Ok(batch);
+            }
+            batch
+        };
+        queue.offset = 0;
+        queue.small -= small_memory_of(message);
+        match queue.messages.pop_front() {
+            Some(sent) if class == Class::PubSub => {
+                self.unacked.push_back((position + batch.len() as u64, sent));
+            }
+            Some(sent) => queue.memory -= memory_of(&sent),
+            None => {}
+        }
+        if queue.messages.is_empty() {
+            queue.messages.shrink_to(64);
+        }
+        Ok(batch)
+    }
+}
+
+const fn small_memory_of(message: &Vec<u8>) -> usize {
+    if message.len() <= CHUNK { memory_of(message) } else { 0 }
+}
+
+const fn memory_of(message: &Vec<u8>) -> usize {
+    OVERHEAD + message.capacity()
+}

@@ -1,0 +1,145 @@
+//! Links that are slow, silent or broken, with published messages and large values.
+
+use crate::client::Client;
+use crate::proxy::Proxy;
+use crate::{Site, wait_for};
+
+/// Two sites, each behind a proxy.
+struct Pair {
+    paris: Site,
+    tokyo: Site,
+    proxies: [Proxy; 2],
+}
+
+impl Pair {
+    fn start(options: &str) -> Self {
+        let proxies = [Proxy::start(), Proxy::start()];
+        let [one, two] = proxies.each_ref().map(|proxy| format!("127.0.0.1:{}", proxy.port));
+        let paris = Site::start("paris", &format!("{options} --announce {one}"));
+        proxies[0].lead_to(paris.port);
+        let tokyo = Site::start("tokyo", &format!("{options} --announce {two} --peer {one}"));
+        proxies[1].lead_to(tokyo.port);
+        tokyo.client().until("SETNX ready 1", |reply| reply.starts_with(':'));
+        Self { paris, tokyo, proxies }
+    }
+
+    fn limit(&self, bytes_per_second: u32) {
+        self.proxies.iter().for_each(|proxy| proxy.shape(5, Some(bytes_per_second)));
+    }
+
+    fn cut(&self) {
+        self.proxies.iter().for_each(Proxy::cut);
+        super::until_linked(&self.paris, 0);
+        super::until_linked(&self.tokyo, 0);
+    }
+
+    fn heal(&self) {
+        self.proxies.iter().for_each(Proxy::heal);
+    }
+
+    /// Subscribes at tokyo, and waits until paris knows it.
+    fn subscribe(&self, channel: &str) -> Client {
+        let mut subscriber = self.tokyo.client();
+        subscriber.call(&format!("SUBSCRIBE {channel}"));
+        self.paris.client().until(&format!("PUBSUB NUMSUB {channel}"), |reply| reply.ends_with(":1]"));
+        subscriber
+    }
+}
+
+fn command(words: &[&str]) -> Vec<u8> {
+    let bulks: Vec<String> = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    format!("*{}\r\n{}", words.len(), bulks.concat()).into_bytes()
+}
+
+fn metric(site: &Site, name: &str) -> u64 {
+    let mut client = site.client();
+    client.send(b"GET /metrics HTTP/1.1\r\n\r\n");
+    let text = client.rest();
+    text.split("\\n").find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+}
+
+#[test]
+fn a_burst_of_messages_arrives_completely_and_in_order() {
+    let pair = Pair::start("");
+    let mut subscriber = pair.subscribe("news");
+    let burst: Vec<String> = (0..20_000).map(|number| format!("PUBLISH news {number}")).collect();
+    assert!(pair.paris.client().pipeline(&burst).iter().all(|reply| reply == ":1"));
+    for number in 0..burst.len() {
+        assert_eq!(subscriber.reply(), format!("*[\"message\" \"news\" \"{number}\"]"));
+    }
+}
+
+#[test]
+fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
+    let pair = Pair::start("--maxmemory 8mb --maxmemory-policy allkeys-lru");
+    let _subscriber = pair.subscribe("news");
+    pair.limit(200_000);
+    let [mut paris, mut first, mut plain, mut script, mut transaction] =
+        [(); 5].map(|()| pair.paris.client());
+    first.call("EVAL \"for i = 1, 150 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0");
+    plain.send(b"PUBLISH news x\r\n");
+    script.send(b"EVAL \"return redis.call('PUBLISH', 'news', 'x')\" 0\r\n");
+    transaction.expect(&[("MULTI", "+OK"), ("PUBLISH news x", "+QUEUED")]);
+    transaction.send(b"EXEC\r\n");
+    paris.expect(&[("PUBLISH nobody x", ":0"), ("EVAL \"return 1\" 0", ":1"), ("RPUSH q job", ":1")]);
+    pair.tokyo.client().until("LPOP q", |reply| reply == "\"job\"");
+    let calls = paris.call("INFO commandstats");
+    assert!(calls.contains("cmdstat_eval:calls=2,") && calls.contains("cmdstat_publish:calls=1,"), "{calls}");
+    pair.limit(u32::MAX);
+    assert_eq!([plain.reply(), script.reply(), transaction.reply()], [":1", ":1", "*[:1]"]);
+    assert_eq!(metric(&pair.paris, "quipu_keys_evicted_total"), 0);
+    assert_eq!(metric(&pair.paris, "quipu_pubsub_dropped_total"), 0);
+}
+
+#[test]
+fn subscribers_that_can_have_missed_a_message_are_disconnected() {
+    let pair = Pair::start("");
+    let [mut served, missing, mut idle] = ["served", "missing", "idle"].map(|name| pair.subscribe(name));
+    let mut paris = pair.paris.client();
+    paris.call("PUBLISH served 1");
+    served.reply();
+    pair.cut();
+    assert_eq!(served.rest(), "");
+    let before = metric(&pair.paris, "quipu_pubsub_dropped_total");
+    paris.expect(&[("PUBLISH missing 1", ":0"), ("PUBLISH nobody 1", ":0")]);
+    assert_eq!(metric(&pair.paris, "quipu_pubsub_dropped_total"), before + 1);
+    pair.heal();
+    assert_eq!(missing.rest(), "");
+    paris.until("PUBLISH idle 1", |reply| reply == ":1");
+    assert_eq!(idle.reply(), "*[\"message\" \"idle\" \"1\"]");
+    assert_eq!(metric(&pair.tokyo, "quipu_pubsub_disconnected_total"), 2);
+}
+
+#[test]
+fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
+    let mut pair = Pair::start("");
+    let mut subscriber = pair.subscribe("news");
+    pair.limit(2_000_000);
+    pair.paris.client().pipeline(&vec![format!("PUBLISH news {}", "x".repeat(10_000)); 50]);
+    assert_eq!(pair.paris.stop(), Some(0));
+    super::until_linked(&pair.tokyo, 0);
+    assert!((0..50).all(|_| subscriber.reply().starts_with("*[\"message\"")));
+    assert_eq!(subscriber.call("PING"), "*[\"pong\" \"\"]");
+}
+
+#[test]
+fn a_large_value_crosses_a_link_that_keeps_breaking() {
+    let pair = Pair::start("");
+    let mut subscriber = pair.subscribe("news");
+    pair.limit(1_000_000);
+    let mut paris = pair.paris.client();
+    paris.send(&command(&["SET", "large", &"x".repeat(1_500_000)]));
+    assert_eq!(paris.reply(), "+OK");
+    let has_arrived = || pair.tokyo.client().call("STRLEN large") == ":1500000";
+    // A message overtakes the value.
+    paris.call("PUBLISH news 1");
+    subscriber.reply();
+    assert!(!has_arrived());
+    wait_for("the value", || {
+        pair.cut();
+        pair.heal();
+        super::until_linked(&pair.paris, 1);
+        paris.call("WAIT 1 700");
+        has_arrived().then_some(())
+    });
+}
