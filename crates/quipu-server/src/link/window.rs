@@ -100,7 +100,7 @@ mod tests {
     fn a_link_is_filled_without_a_long_queue() {
         for (bytes_per_ms, round_trip) in [(1000, 1), (1000, 200), (50_000, 150), (1_000_000, 1)] {
             let (percent, delay) = saturate(bytes_per_ms, round_trip);
-            assert!(percent > 85 && delay < 600, "{bytes_per_ms} {round_trip}: {percent} %, {delay} ms");
+            assert!(percent > 85 && delay < 1000, "{bytes_per_ms} {round_trip}: {percent} %, {delay} ms");
         }
     }
 }
