@@ -5,35 +5,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Command, Output, Recording, Replies, Reply, Wanted, lean, play};
+use quipu_store::{Command, Replies, Reply, Wanted, lean, play};
 use serde_bytes::ByteBuf;
 
 use crate::Site;
 use crate::log::Log;
 use crate::site::{Effect, Now};
-use crate::tasks::Task;
+use crate::tasks::{Task, error};
 
 /// The waiting clients of a home.
 #[derive(Default)]
 pub(crate) struct Queue {
     last: u64,
-    /// The number of moves of homes that the queue takes into account.
-    epoch: u64,
     /// The clients in the order in which they came.
     waiting: BTreeMap<u64, Waiting>,
     /// The same by the number of the request.
     places: BTreeMap<(ReplicaId, u64), u64>,
-    /// The same by the stored name of each key that has an element for them.
-    keys: BTreeMap<Vec<u8>, BTreeSet<u64>>,
+    /// The same by the stored name of each key that has an element for them, and by what they want of it. A change of a key
+    /// then costs the same however many clients it leaves waiting.
+    keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
 }
 
 struct Waiting {
+    /// The life and the number of the request: the serial number, if the life is another site's.
     asked: (ReplicaId, u64),
     /// The life has the results of all its requests before this number.
     before: u64,
     task: Task,
-    wanted: Wanted,
-    names: Vec<Vec<u8>>,
+    /// The stored names of the keys, each with what the client wants of it.
+    wanted: Vec<(Vec<u8>, Wanted)>,
 }
 
 impl Queue {
@@ -70,6 +70,8 @@ impl Task {
     }
 
     fn can_wait(&self) -> Option<&'static Command> {
+        #[cfg(test)]
+        crate::requests::tests::count_work();
         let [words] = &self.commands[..] else { return None };
         Command::find(words.first()?).filter(|command| command.can_wait() && self.watched.is_none())
     }
@@ -87,8 +89,9 @@ impl Task {
 
 /// Returns true if a command that waits has found nothing.
 pub(crate) fn is_null(reply: &[u8]) -> bool {
+    // A null takes one byte, and other replies can be large.
     let mut replies = Replies::default();
-    play(reply, &mut replies);
+    play(if reply.len() == 1 { reply } else { &[] }, &mut replies);
     replies.take() == [Reply::Null]
 }
 
@@ -97,7 +100,8 @@ impl Site {
     /// the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
         let decides = self.decides() || task.waits_everywhere();
-        if self.is_home_for(&task) && decides && !self.is_loading() {
+        let runs_here = self.is_home_for(&task) && decides && !self.is_loading();
+        if runs_here {
             let reply = self.run(&task, &mut Vec::new());
             if !is_null(&reply) {
                 return Ok(reply);
@@ -105,11 +109,15 @@ impl Site {
             if let Some(refusal) = self.refuse_task(&task) {
                 return Ok(refusal);
             }
-            let number = self.begin_request(task.clone(), now);
-            self.enqueue((self.store.id(), number), 0, task);
-            return Err(number);
         }
-        Err(self.begin_request(task, now))
+        if !self.has_room_for(&task) {
+            return Ok(error(Task::NO_ROOM));
+        }
+        let number = self.begin_request(task.clone(), now);
+        if runs_here {
+            self.enqueue((self.store.id(), number), 0, task);
+        }
+        Err(number)
     }
 
     /// Returns the number of clients of all sites that wait here for elements.
@@ -127,25 +135,23 @@ impl Site {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., words.into_iter().map(ByteBuf::from));
         }
-        let words = task.arguments();
-        let wanted = self.store.wanted(command, &words);
-        let names = command.sources(&words).map(|at| self.store.name_of(words[at]).into_owned());
-        let names: BTreeSet<Vec<u8>> = lean::collect(names);
+        let wanted = self.store.wanted(command, &task.arguments());
         self.store.select_all();
-        if command.pieces(&words).is_some() {
-            for name in &names {
+        self.queue.last += 1;
+        self.add_waiting(self.queue.last, Waiting { asked, before, task, wanted });
+    }
+
+    fn add_waiting(&mut self, place: u64, waiting: Waiting) {
+        let is_buyer = waiting.task.pieces().is_some();
+        for (name, wanted) in &waiting.wanted {
+            if is_buyer {
                 self.await_pieces(name);
             }
-        }
-        self.queue.last += 1;
-        let place = self.queue.last;
-        for name in &names {
             self.store.await_key(name);
-            self.queue.keys.entry(name.clone()).or_default().insert(place);
+            self.queue.keys.entry(name.clone()).or_default().entry(wanted.clone()).or_default().insert(place);
         }
-        self.queue.places.insert(asked, place);
-        let names = names.into_iter().collect();
-        self.queue.waiting.insert(place, Waiting { asked, before, task, wanted, names });
+        self.queue.places.insert(waiting.asked, place);
+        self.queue.waiting.insert(place, waiting);
     }
 
     /// Removes a client from the queue, if it is there.
@@ -158,13 +164,14 @@ impl Site {
     fn take_waiting(&mut self, place: u64) -> Option<Waiting> {
         let waiting = self.queue.waiting.remove(&place)?;
         self.queue.places.remove(&waiting.asked);
-        for name in &waiting.names {
+        for (name, wanted) in &waiting.wanted {
             self.store.end_wait(name);
-            if let Some(places) = self.queue.keys.get_mut(name) {
-                places.remove(&place);
-                if places.is_empty() {
-                    self.queue.keys.remove(name);
-                }
+            let Some(kinds) = self.queue.keys.get_mut(name) else { continue };
+            if kinds.get_mut(wanted).is_some_and(|places| places.remove(&place) && places.is_empty()) {
+                kinds.remove(wanted);
+            }
+            if kinds.is_empty() {
+                self.queue.keys.remove(name);
             }
         }
         Some(waiting)
@@ -185,63 +192,86 @@ impl Site {
 
     /// Forgets the waiting clients for whom another site decides since a move. Their sites ask that one.
     pub(crate) fn pass_waiting_on(&mut self) {
-        let epoch = self.store.epoch();
-        if epoch != self.queue.epoch {
-            self.queue.epoch = epoch;
-            self.retain_waiting(|site, waiting| site.is_home_for(&waiting.task));
-        }
+        self.retain_waiting(|site, waiting| site.is_home_for(&waiting.task));
     }
 
     /// Serves the waiting clients for whom there are elements now.
     pub fn serve_waiting(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let mut has_decided = false;
+        self.serve_ready(out);
+        self.commit_new_results(log, now);
+    }
+
+    /// Does the same, and leaves the commit of the results to the caller.
+    pub(crate) fn serve_ready(&mut self, out: &mut Vec<Effect>) {
         while self.store.has_ready() && self.decides() && !self.is_loading() {
+            if self.store.take_swapped() {
+                self.follow_databases();
+            }
             for name in self.store.take_ready() {
-                while let Some(waiting) = self.next_waiting(&name) {
-                    has_decided |= self.serve(waiting, &name, out);
-                }
+                self.serve_key(&name, out);
             }
-        }
-        if has_decided {
-            self.commit_results(log, now);
         }
     }
 
-    /// Takes the first client that waits for what a key has.
-    fn next_waiting(&mut self, name: &[u8]) -> Option<Waiting> {
-        let mut places = self.queue.keys.get(name)?.iter();
-        let is_served = |place: &&u64| {
-            self.queue.waiting.get(place).is_some_and(|waiting| self.store.offers(name, &waiting.wanted))
-        };
-        let place = *places.find(is_served)?;
-        self.take_waiting(place)
+    /// Lets clients wait for the keys that their databases have after `SWAPDB`. They keep their places.
+    fn follow_databases(&mut self) {
+        for place in self.queue.waiting.keys().copied().collect::<Vec<_>>() {
+            let Some(mut waiting) = self.take_waiting(place) else { continue };
+            if let (Some(command), Ok(())) = (waiting.task.waits(), self.store.select(waiting.task.database))
+            {
+                waiting.wanted = self.store.wanted(command, &waiting.task.arguments());
+                self.store.select_all();
+            }
+            let names: Vec<Vec<u8>> = waiting.wanted.iter().map(|(name, _)| name.clone()).collect();
+            self.add_waiting(place, waiting);
+            for name in &names {
+                self.store.note_ready(name);
+            }
+        }
     }
 
-    /// Executes the command of a client that has waited for what the key `name` has. Returns true if it is one of another site.
-    fn serve(&mut self, waiting: Waiting, name: &[u8], out: &mut Vec<Effect>) -> bool {
-        let Waiting { asked, before, task, wanted, .. } = waiting;
-        if self.store.is_answered(asked.0, asked.1) || !self.is_home_for(&task) {
-            return false;
-        }
-        let mut lost = Recording::default();
-        let reply = match self.store.lost(name, &wanted) {
-            None => self.run(&task, out),
-            Some(problem) => {
-                lost.error(problem);
-                lost.0
+    /// Serves the clients that wait for what a key has, in the order in which they came.
+    fn serve_key(&mut self, name: &[u8], out: &mut Vec<Effect>) {
+        let kinds = self.queue.keys.get(name).into_iter().flatten();
+        let firsts = kinds.filter_map(|(wanted, places)| Some((*places.first()?, wanted.clone())));
+        let mut firsts: BTreeSet<(u64, Wanted)> = lean::collect(firsts);
+        while let Some((place, wanted)) = firsts.pop_first() {
+            #[cfg(test)]
+            crate::requests::tests::count_work();
+            if !self.store.offers(name, &wanted) {
+                continue;
             }
-        };
-        self.reply(asked, before, reply, out)
+            if let Some(waiting) = self.take_waiting(place) {
+                self.serve(waiting, self.store.lost(name, &wanted), out);
+            }
+            let next = self.queue.keys.get(name).and_then(|kinds| kinds.get(&wanted)?.first());
+            firsts.extend(next.map(|place| (*place, wanted)));
+        }
+    }
+
+    /// Executes the command of a client that has waited, or replies with the error `lost`.
+    fn serve(&mut self, waiting: Waiting, lost: Option<&str>, out: &mut Vec<Effect>) {
+        let Waiting { asked, before, task, .. } = waiting;
+        if asked.0 == self.store.id() {
+            if !self.is_home_for(&task) {
+                return;
+            }
+        } else if self.store.is_answered(asked.0, asked.1) || !self.runs_for_others(&task) {
+            return;
+        } else if lost.is_none() && self.is_congested(asked.0.node) {
+            return self.postpone(asked, before, task);
+        }
+        let reply = lost.map_or_else(|| self.run(&task, out), error);
+        self.reply(asked, before, reply, out);
     }
 
     /// Replies to a client that has waited. Returns true if it is one of another site.
     fn reply(&mut self, asked: (ReplicaId, u64), before: u64, reply: Vec<u8>, out: &mut Vec<Effect>) -> bool {
-        let (life, number) = asked;
-        if life == self.store.id() {
-            self.end_own(number, reply, out);
+        if asked.0 == self.store.id() {
+            self.end_own(asked.1, reply, out);
             return false;
         }
-        self.store.answer(life, number, before, &reply);
+        self.answer(asked, before, &reply);
         true
     }
 
@@ -253,9 +283,11 @@ impl Site {
 
     /// Returns the clients that wait for pieces of a stock, each with its place and the number of pieces.
     pub(crate) fn buyers(&self, name: &[u8]) -> Vec<(u64, i64)> {
-        let places = self.queue.keys.get(name).into_iter().flatten();
+        let places = self.queue.keys.get(name).into_iter().flat_map(BTreeMap::values).flatten();
         let buyer = |place: &u64| Some((*place, self.queue.waiting.get(place)?.task.pieces()?));
-        places.filter_map(buyer).collect()
+        let mut buyers: Vec<_> = places.filter_map(buyer).collect();
+        lean::sort(&mut buyers);
+        buyers
     }
 
     /// Returns the error for a buyer, if no other site could have more.

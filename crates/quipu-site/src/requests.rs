@@ -1,35 +1,45 @@
 //! Requests to homes: commands that are decided in one place.
 //!
-//! - **A request has a number, counted per life of the asking site, and that site's version.** The home executes it once it has
-//!   this version. So a client finds what it has just written.
+//! - **A request has a serial number, counted per life of the asking site, and that site's version.** The home executes it once it
+//!   has this version. So a client finds what it has just written.
 //! - **The result is a change in the home's frames.** It arrives after everything that the home knew, and survives cuts and moves.
 //! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client has gone, it repeats
 //!   only that the request is cancelled. The home then returns a known result, or never runs the request.
-//! - **A home ignores numbers whose result it knows.** Requests also say which results have arrived, so that sites forget them.
+//! - **A home ignores serial numbers whose result it knows.** Requests also say which results have arrived, so that sites forget them.
+//! - **A site that stops recalls its requests,** and waits until each has a result. Elements in transit still reach their clients.
+//! - **Only a new link, a move and a stop go through all requests.** Blocked clients therefore cost nothing while they wait.
+//!
+//! This file has the asking site's state. `outbox.rs` sends requests, `inbox.rs` executes those of other sites, and `watch.rs`
+//! compares watched keys.
 
-use std::collections::BTreeMap;
+mod inbox;
+mod outbox;
+#[cfg(test)]
+pub(crate) mod tests;
+mod watch;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use serde_bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::Home;
 
 use crate::Site;
 use crate::log::Log;
-use crate::message::Message;
 use crate::queue::is_null;
 use crate::site::{Effect, Now};
 use crate::tasks::Task;
-
-/// Time after which a request is sent again, in milliseconds.
-const AGAIN: u64 = 1000;
-
-/// The same for a client that waits for an element.
-const AGAIN_WAITING: u64 = 10_000;
+use inbox::Inbox;
+use outbox::Outbox;
+pub(crate) use watch::is_digest;
 
 /// Time without a sign of the home after which a client no longer waits, in milliseconds.
 const SILENCE: u64 = 2000;
 
 /// Longest time for which a client waits, in milliseconds.
 pub(crate) const PATIENCE: u64 = 10_000;
+
+/// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
+const MAX_REQUEST: usize = 1000 << 20;
 
 /// The end of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,15 +52,48 @@ pub enum Outcome {
     Unknown,
 }
 
+/// The limits of requests and their replies, in bytes. The last request or string may exceed them.
+pub(crate) struct Limits {
+    /// The open requests of this site.
+    open: usize,
+    /// The reply to one request.
+    pub(crate) reply: usize,
+    /// The results that another site has not confirmed. Its further requests wait.
+    unconfirmed: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { open: 256 << 20, reply: 256 << 20, unconfirmed: 16 << 20 }
+    }
+}
+
 /// The requests of this site, and those that it has received as a home.
 #[derive(Default)]
 pub(crate) struct Requests {
+    pub(crate) limits: Limits,
     last: u64,
     open: BTreeMap<u64, Request>,
-    /// Requests by the life that asked.
-    received: BTreeMap<(ReplicaId, u64), Received>,
+    /// The size of the open requests, in bytes.
+    bytes: usize,
+    /// The numbers of the open requests that were sent, by serial number. Each serial number gets a result, so the ranges of answered
+    /// ones that all sites remember have no lasting gaps.
+    sent: BTreeMap<u64, u64>,
+    last_serial: u64,
+    /// The open requests that end if their home is silent.
+    timed: BTreeSet<u64>,
+    /// The open requests by home. This site's own outbox has those that it has yet to decide.
+    outboxes: BTreeMap<NodeName, Outbox>,
+    /// The homes by which requests and waiting clients are sorted.
+    homes: BTreeMap<Vec<u8>, Home>,
+    /// The requests of other sites.
+    inboxes: BTreeMap<NodeName, Inbox>,
     /// The life that has asked.
     life: Option<ReplicaId>,
+    /// The number of the last request before the latest [recall](Site::recall_requests).
+    recalled: u64,
+    /// True if this site is about to stop, and executes nothing more for others.
+    is_closed: bool,
     /// True if frames wait until the log is durable.
     has_withheld: bool,
     /// The end of the log after the latest result.
@@ -63,37 +106,63 @@ struct Request {
     since: u64,
     /// The latest time at which the home was there.
     present: u64,
-    /// The site that the request was last sent to, and the time, or 0 if it has to be sent again at once.
-    sent: Option<(NodeName, u64)>,
-    /// True if the client does not wait any more.
-    is_cancelled: bool,
+    /// The site in whose outbox the request is.
+    home: NodeName,
+    /// The number by which homes know the request, once it was sent.
+    serial: Option<u64>,
+    /// The time at which it is sent again.
+    repeat: u64,
     /// True if the client waits for an element. It does not give up.
     waits: bool,
-    /// True if the home shall end the wait. The client still takes an element that is on its way.
-    is_over: bool,
+    state: State,
+    /// The number of changes of each large watched key when the request began.
+    changes: Vec<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// The home shall execute the request.
+    Wanted,
+    /// The home shall end the wait. The client still takes an element that is on its way, or an empty reply.
+    Over,
+    /// The same, but without an element the client gets no reply.
+    Recalled,
+    /// The client has gone.
+    Cancelled,
 }
 
 impl Request {
     /// Returns true if the home shall not execute the request any more.
-    const fn ends(&self) -> bool {
-        self.is_cancelled || self.is_over
+    fn ends(&self) -> bool {
+        self.state != State::Wanted
     }
 }
 
-struct Received {
-    version: VersionVector,
-    before: u64,
-    task: Task,
+impl Requests {
+    /// Returns the serial number before which all requests have their results.
+    fn before(&self) -> u64 {
+        self.sent.keys().next().copied().unwrap_or(self.last_serial + 1)
+    }
 }
 
 impl Site {
+    /// Returns true if a task fits beside the open requests. Otherwise the host must refuse it.
+    pub fn has_room_for(&self, task: &Task) -> bool {
+        self.requests.bytes < self.requests.limits.open && task.size() <= MAX_REQUEST
+    }
+
+    /// Lowers the limit of the reply to a request that runs here, in bytes.
+    pub fn limit_replies(&mut self, bytes: usize) {
+        self.requests.limits.reply = bytes.min(Limits::default().reply);
+    }
+
     /// Sends a task to its home, and returns the number of the request. [`Effect::Answer`] has the reply.
     ///
     /// # Errors
     /// The name of the home, if it cannot be reached. The commands do not run then.
     pub fn ask(&mut self, task: Task, now: Now) -> Result<u64, String> {
         let home = self.home_of(&task).unwrap_or_default();
-        if self.silence_of(home).is_none_or(|silence| silence >= SILENCE) {
+        if !self.is_reachable(home) {
             return Err(home.to_owned());
         }
         Ok(self.begin_request(task, now))
@@ -101,42 +170,60 @@ impl Site {
 
     /// Opens a request.
     pub(crate) fn begin_request(&mut self, task: Task, now: Now) -> u64 {
-        let (since, requests) = (now.steady, &mut self.requests);
+        let (since, home, waits) = (now.steady, self.name(), task.waits().is_some());
+        let (state, changes) = (State::Wanted, self.begin_watches(&task));
+        let requests = &mut self.requests;
         requests.life = Some(self.store.id());
         requests.last += 1;
-        let waits = task.waits().is_some();
+        requests.bytes += task.size();
+        let number = requests.last;
+        if !waits {
+            requests.timed.insert(number);
+        }
         let request =
-            Request { task, since, present: since, sent: None, is_cancelled: false, waits, is_over: false };
-        requests.open.insert(requests.last, request);
-        requests.last
+            Request { task, since, present: since, home, serial: None, repeat: 0, waits, state, changes };
+        requests.open.insert(number, request);
+        self.schedule(number);
+        number
     }
 
     /// Says that the client of a request has gone.
     pub fn abandon(&mut self, number: u64) {
-        self.dequeue((self.store.id(), number));
-        let open = &mut self.requests.open;
-        if let Some(request) = open.get_mut(&number).filter(|request| !request.is_cancelled) {
-            request.is_cancelled = true;
-            if request.sent.take().is_none() {
-                open.remove(&number);
-            }
-        }
+        self.withdraw(number, State::Cancelled);
     }
 
     /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an element that is on its
     /// way, or an empty reply. Otherwise there is none.
     pub fn end_waiting(&mut self, number: u64) -> bool {
-        self.dequeue((self.store.id(), number));
-        let Some(request) = self.requests.open.get_mut(&number) else { return false };
-        let home = request.sent.map(|(home, _)| home);
-        request.is_over = true;
-        let follows =
-            home.is_some_and(|home| self.silence_of(home.as_str()).is_some_and(|time| time < SILENCE));
-        if follows && let Some(request) = self.requests.open.get_mut(&number) {
-            // The link sends this at once.
-            request.sent = home.map(|home| (home, 0));
+        self.withdraw(number, State::Over);
+        self.requests.open.get(&number).is_some_and(|request| self.is_reachable(request.home.as_str()))
+    }
+
+    /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the home has already taken one
+    /// still get it. The others get no answer.
+    pub fn recall_requests(&mut self) {
+        self.requests.recalled = self.requests.last;
+        let waiting = self.requests.open.iter().filter(|(_, request)| request.waits && !request.ends());
+        for number in waiting.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.withdraw(number, State::Recalled);
         }
-        follows
+    }
+
+    /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result yet: true if its home is
+    /// linked. A home may have taken elements for these requests, and they are lost if this site stops.
+    pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
+        let open = self.requests.open.range(..=self.requests.recalled);
+        open.map(|(_, request)| self.silence_of(request.home.as_str()).is_some())
+    }
+
+    /// Executes no further requests of other sites. Their results could not leave this site before it stops.
+    pub const fn close_to_requests(&mut self) {
+        self.requests.is_closed = true;
+    }
+
+    /// Returns true if a site is this one, or is linked and not silent.
+    pub fn is_reachable(&self, site: &str) -> bool {
+        self.silence_of(site).is_some_and(|silence| silence < SILENCE)
     }
 
     /// Returns true if results wait until the log has them.
@@ -157,77 +244,27 @@ impl Site {
         results.min(trade)
     }
 
-    /// Sends the requests that a site has to receive now.
-    pub(crate) fn send_requests(&mut self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
-        let is_due = |request: &Request| {
-            let again = if request.waits && !request.ends() { AGAIN_WAITING } else { AGAIN };
-            self.home_of(&request.task) == Some(name.as_str())
-                && request.sent.is_none_or(|(to, at)| to != name || at == 0 || now.steady - at >= again)
-        };
-        let open = self.requests.open.iter();
-        let due: Vec<u64> = open.filter(|(_, request)| is_due(request)).map(|(number, _)| *number).collect();
-        if due.is_empty() {
-            return;
-        }
-        let version = wire::encode(&self.store.frontier());
-        let (life, open) = (self.store.id(), &mut self.requests.open);
-        let before = open.keys().next().copied().unwrap_or(0);
-        let mut requests = Vec::new();
-        for number in due {
-            let Some(request) = open.get_mut(&number) else { continue };
-            request.sent = Some((name, now.steady));
-            let task = if request.ends() { Task::default() } else { request.task.clone() };
-            requests.push((number, task));
-        }
-        let message = Message::Requests { life, version: Bytes::new(&version), before, requests };
-        out.push(Effect::Send(name, message.encode()));
-    }
-
-    /// Receives requests of the life as which a linked site writes now.
-    pub(crate) fn receive_requests(
-        &mut self,
-        life: ReplicaId,
-        version: &VersionVector,
-        before: u64,
-        requests: Vec<(u64, Task)>,
-    ) {
-        for (number, task) in requests {
-            // A repeated request needs no more than the first one.
-            let request = Received { version: version.clone(), before, task: Task::default() };
-            self.requests.received.entry((life, number)).or_insert(request).task = task;
-        }
-    }
-
-    /// Forgets what a site has asked over a link that has ended. It asks again.
+    /// Forgets what a site has asked over a link that has ended. It asks again, and so does this one.
     pub(crate) fn unlink_requests(&mut self, name: NodeName) {
-        self.unlink_waiting(name);
-        self.requests.received.retain(|(life, _), _| life.node != name);
-        for request in self.requests.open.values_mut() {
-            if let Some((_, at)) = request.sent.as_mut().filter(|(to, _)| *to == name) {
-                *at = 0;
-            }
+        self.forget_received(name);
+        if let Some(outbox) = self.requests.outboxes.get_mut(&name) {
+            outbox.repeat_all();
         }
     }
 
     /// Executes the received requests, and ends the own ones that have a result.
     pub(crate) fn serve_requests(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.take_over(now);
-        self.pass_waiting_on();
-        let Requests { open, received, .. } = &self.requests;
-        if open.is_empty() && received.is_empty() && !self.store.has_results() && !self.store.has_ready() {
-            return;
-        }
         if self.requests.life != Some(self.store.id()) {
-            // The content comes from another site, and so do the results of earlier requests.
-            let open = std::mem::take(&mut self.requests.open);
-            out.extend(open.into_keys().map(|number| Effect::Answer(number, Outcome::Unknown)));
-            self.unlink_waiting(self.name());
-            self.requests.life = Some(self.store.id());
+            self.end_earlier_life(out);
         }
-        for (number, reply) in self.store.take_results() {
-            self.end(number, reply, out);
+        for (serial, reply) in self.store.take_results() {
+            if let Some(number) = self.requests.sent.get(&serial) {
+                self.end(*number, reply, out);
+            }
         }
-        if self.decides() && !self.is_loading() {
+        self.follow_homes();
+        if (self.store.has_ready() || self.has_received()) && self.decides() && !self.is_loading() {
             self.store.set_time(now.wall);
             // Those who wait come before new requests.
             self.serve_waiting(log, now, out);
@@ -247,212 +284,108 @@ impl Site {
         self.give_up(now, out);
     }
 
-    /// Executes the received requests whose version this site has.
-    fn decide(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let received = std::mem::take(&mut self.requests.received);
-        let mut has_decided = false;
-        for (asked, request) in received {
-            let is_cancelled = request.task.commands.is_empty();
-            if !self.store.knows(&request.version) {
-                self.requests.received.insert(asked, request);
-            } else if self.is_home_for(&request.task)
-                && !self.store.is_answered(asked.0, asked.1)
-                && (is_cancelled || !self.queue.has(asked))
-            {
-                self.dequeue(asked);
-                let reply = self.run(&request.task, out);
-                if request.task.waits().is_some() && is_null(&reply) {
-                    self.enqueue(asked, request.before, request.task);
-                } else {
-                    self.store.answer(asked.0, asked.1, request.before, &reply);
-                    has_decided = true;
-                }
-            }
+    /// Ends a request of this site that it has decided.
+    pub(crate) fn end_own(&mut self, number: u64, reply: Vec<u8>, out: &mut Vec<Effect>) {
+        // The site that was asked can become the home again, and must not run the request then. It does not need the reply.
+        if let Some(serial) = self.requests.open.get(&number).and_then(|request| request.serial) {
+            self.store.answer(self.store.id(), serial, self.requests.before(), &[]);
         }
-        if has_decided {
-            self.commit_results(log, now);
+        self.end(number, reply, out);
+    }
+
+    /// Tells the home not to execute a request any more, or closes the request if no home has seen it.
+    fn withdraw(&mut self, number: u64, state: State) {
+        let Some(request) = self.requests.open.get_mut(&number) else { return };
+        if request.serial.is_none() {
+            self.close_request(number);
+        } else if request.state != State::Cancelled {
+            request.state = state;
+            self.requests.timed.remove(&number);
+            self.dequeue((self.store.id(), number));
+            self.schedule(number);
         }
     }
 
-    /// Appends results to the log. Others get them once they are durable.
-    pub(crate) fn commit_results(&mut self, log: &mut impl Log, now: Now) {
-        self.commit(log, now);
-        self.requests.decided = log.end();
+    /// Removes a request from everything that refers to it.
+    fn close_request(&mut self, number: u64) -> Option<Request> {
+        self.unschedule(number);
+        let request = self.requests.open.remove(&number)?;
+        self.requests.bytes -= request.task.size();
+        self.requests.timed.remove(&number);
+        if let Some(serial) = request.serial {
+            self.requests.sent.remove(&serial);
+        }
+        self.dequeue((self.requests.life.unwrap_or_else(|| self.store.id()), number));
+        self.end_watches(&request.task);
+        Some(request)
+    }
+
+    /// Ends all requests after a snapshot has replaced the content. Their results would go to the earlier life.
+    fn end_earlier_life(&mut self, out: &mut Vec<Effect>) {
+        while let Some(number) = self.requests.open.keys().next().copied() {
+            if self.close_request(number).is_some_and(|request| request.state != State::Cancelled) {
+                out.push(Effect::Answer(number, Outcome::Unknown));
+            }
+        }
+        self.requests.life = Some(self.store.id());
+    }
+
+    /// Sorts all requests and waiting clients anew if a home has moved. A home that was away for a moment has forgotten them.
+    fn follow_homes(&mut self) {
+        if self.requests.homes != *self.store.homes() {
+            self.requests.homes = self.store.homes().clone();
+            self.pass_waiting_on();
+            for number in self.requests.open.keys().copied().collect::<Vec<_>>() {
+                self.schedule(number);
+            }
+        }
     }
 
     /// Executes the requests of this site's own clients, if it is the home by now.
     fn decide_own(&mut self, out: &mut Vec<Effect>) {
         let me = self.store.id();
-        for number in self.requests.open.keys().copied().collect::<Vec<u64>>() {
+        loop {
             // The request before can have moved the home.
+            self.follow_homes();
+            let Some(number) = self.requests.outboxes.get_mut(&me.node).and_then(Outbox::pop) else { return };
             let Some(request) = self.requests.open.get(&number) else { continue };
-            if !self.is_home_for(&request.task) || self.queue.has((me, number)) {
-                continue;
+            if request.ends() {
+                self.end_own(number, Vec::new(), out);
+            } else if !self.queue.has((me, number)) {
+                let mut task = self.current_task(request);
+                self.check_own_watches(&mut task);
+                let reply = self.run(&task, out);
+                if task.waits().is_some() && is_null(&reply) {
+                    self.enqueue((me, number), 0, task);
+                } else {
+                    self.end_own(number, reply, out);
+                }
             }
-            let (task, ends) = (request.task.clone(), request.ends());
-            let reply = if ends { Vec::new() } else { self.run(&task, out) };
-            if !ends && task.waits().is_some() && is_null(&reply) {
-                self.enqueue((me, number), 0, task);
-            } else {
-                self.end_own(number, reply, out);
-            }
-        }
-    }
-
-    /// Ends a request of this site that it has decided.
-    pub(crate) fn end_own(&mut self, number: u64, reply: Vec<u8>, out: &mut Vec<Effect>) {
-        let Some(request) = self.requests.open.remove(&number) else { return };
-        // The site that was asked can become the home again, and must not run the request then.
-        if request.is_cancelled || request.sent.is_some() {
-            let before = self.requests.open.keys().next().copied().unwrap_or(0);
-            self.store.answer(self.store.id(), number, before, &reply);
-        }
-        if !request.is_cancelled {
-            out.push(Effect::Answer(number, Outcome::Reply(reply)));
         }
     }
 
     /// Ends the requests whose home is silent. One that was sent stays open until the home has cancelled it.
     fn give_up(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let mut late = Vec::new();
-        let mut open = std::mem::take(&mut self.requests.open);
-        let waits = |request: &Request| request.is_cancelled || request.waits;
-        for (number, request) in open.iter_mut().filter(|(_, request)| !waits(request)) {
-            let home = self.home_of(&request.task).unwrap_or_default();
-            if let Some(silence) = self.silence_of(home) {
-                request.present = request.present.max(now.steady.saturating_sub(silence));
-            }
+        for number in self.requests.timed.iter().copied().collect::<Vec<_>>() {
+            let Some(home) = self.requests.open.get(&number).map(|request| request.home) else { continue };
+            let heard =
+                self.silence_of(home.as_str()).map_or(0, |silence| now.steady.saturating_sub(silence));
+            let Some(request) = self.requests.open.get_mut(&number) else { continue };
+            request.present = request.present.max(heard);
             if now.steady - request.present >= SILENCE || now.steady - request.since >= PATIENCE {
-                let outcome =
-                    if request.sent.is_some() { Outcome::Unknown } else { Outcome::Refused(home.to_owned()) };
-                late.push((*number, outcome));
+                let outcome = request.serial.map_or(Outcome::Refused(home.to_string()), |_| Outcome::Unknown);
+                self.abandon(number);
+                out.push(Effect::Answer(number, outcome));
             }
-        }
-        self.requests.open = open;
-        for (number, outcome) in late {
-            self.abandon(number);
-            out.push(Effect::Answer(number, outcome));
         }
     }
 
     fn end(&mut self, number: u64, reply: Vec<u8>, out: &mut Vec<Effect>) {
-        match self.requests.open.remove(&number) {
-            Some(request) if request.is_cancelled => self.put_back(&request.task, &reply),
-            Some(_) => out.push(Effect::Answer(number, Outcome::Reply(reply))),
-            None => {}
+        let Some(request) = self.close_request(number) else { return };
+        match request.state {
+            State::Cancelled => self.put_back(&request.task, &reply),
+            State::Recalled if reply.is_empty() => {}
+            _ => out.push(Effect::Answer(number, Outcome::Reply(reply))),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::copies::tests::site;
-    use crate::{Input, MemoryLog};
-    use quipu_store::{RESERVED, Replies};
-    use serde_bytes::ByteBuf;
-
-    /// Returns the messages that a site sends to another one.
-    fn sent(from: &mut Site, to: &str, log: &mut MemoryLog, now: Now) -> Vec<Vec<u8>> {
-        let mut out = Vec::new();
-        from.step(Input::Room(to.into(), 1 << 20), log, now, &mut out);
-        let message = |effect| if let Effect::Send(_, message) = effect { Some(message) } else { None };
-        out.into_iter().filter_map(message).collect()
-    }
-
-    /// The home receives the cancellation before the request.
-    #[test]
-    fn a_cancelled_request_never_runs() {
-        let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-        let (mut log, mut log_of_tokyo) = (MemoryLog::default(), MemoryLog::default());
-        let hellos = (paris.hello(0, Vec::new()), tokyo.hello(0, Vec::new()));
-        assert_eq!((paris.link(&hellos.1), tokyo.link(&hellos.0)), (Ok(true), Ok(true)));
-        let now = Now { wall: 10_000, steady: 10_000 };
-        let mut deliver = |tokyo: &mut Site, messages: &[Vec<u8>]| {
-            for message in messages {
-                tokyo.step(Input::Received("paris".into(), message), &mut log_of_tokyo, now, &mut Vec::new());
-            }
-        };
-        let ask = |paris: &mut Site, log: &mut MemoryLog, words: &[&str]| {
-            let words = words.iter().map(|word| ByteBuf::from(word.as_bytes())).collect();
-            let task = Task { commands: vec![words], ..Task::default() };
-            let number = paris.ask(task, now).unwrap();
-            (number, sent(paris, "tokyo", log, now))
-        };
-        paris.store.set_home(b"", "tokyo", true);
-        let (_, messages) = ask(&mut paris, &mut log, &["SETNX", "one", "1"]);
-        deliver(&mut tokyo, &messages);
-        let (number, late) = ask(&mut paris, &mut log, &["SETNX", "two", "2"]);
-        paris.abandon(number);
-        let cancellation = sent(&mut paris, "tokyo", &mut log, now);
-        deliver(&mut tokyo, &cancellation);
-        deliver(&mut tokyo, &late);
-        assert!(tokyo.store.has(b"one") && !tokyo.store.has(b"two"));
-    }
-
-    /// The site that was asked first learns what the request needs when it is the home again.
-    #[test]
-    fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
-        let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-        let (mut log, mut log_of_tokyo) = (MemoryLog::default(), MemoryLog::default());
-        let hellos = (paris.hello(0, Vec::new()), tokyo.hello(0, Vec::new()));
-        assert_eq!((paris.link(&hellos.1), tokyo.link(&hellos.0)), (Ok(true), Ok(true)));
-        let now = Now { wall: 10_000, steady: 10_000 };
-        let receive = |to: &mut Site, from: &str, log: &mut MemoryLog, messages: &[Vec<u8>]| {
-            for message in messages {
-                to.step(Input::Received(from.into(), message), log, now, &mut Vec::new());
-            }
-        };
-        tokyo.store.set_time(now.wall);
-        tokyo.store.set_home(b"", "tokyo", true);
-        receive(&mut paris, "tokyo", &mut log, &sent(&mut tokyo, "paris", &mut log_of_tokyo, now));
-        paris.store.execute(&[b"INCR", b"n"], &mut Replies::default());
-        let words = ["INCR", "n"].map(|word| ByteBuf::from(word.as_bytes()));
-        let task = Task { commands: vec![words.into()], ..Task::default() };
-        for number in 1..3 {
-            assert_eq!(paris.ask(task.clone(), now), Ok(number));
-            paris.requests.open.get_mut(&number).unwrap().sent = Some(("tokyo".into(), now.steady));
-            let (life, version) = (paris.store.id(), paris.store.frontier());
-            tokyo.receive_requests(life, &version, 1, vec![(number, task.clone())]);
-        }
-        // The client of the second request leaves.
-        paris.abandon(2);
-        tokyo.store.set_home(b"", "paris", false);
-        receive(&mut paris, "tokyo", &mut log, &sent(&mut tokyo, "paris", &mut log_of_tokyo, now));
-        paris.step(Input::Tick, &mut log, now, &mut Vec::new());
-        paris.store.set_home(b"", "tokyo", false);
-        // The first frame arrives last, so tokyo applies all of them at once.
-        let mut news = sent(&mut paris, "tokyo", &mut log, now);
-        news.reverse();
-        receive(&mut tokyo, "paris", &mut log_of_tokyo, &news);
-        for site in [&mut paris, &mut tokyo] {
-            let mut replies = Replies::default();
-            site.store.execute(&[b"GET", b"n"], &mut replies);
-            assert_eq!(replies.take(), [quipu_store::Reply::Bulk(b"2".to_vec())]);
-        }
-    }
-
-    /// The first request of a new home moves the home away again. The second one then waits for the other site.
-    #[test]
-    fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
-        let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-        let hellos = (paris.hello(0, Vec::new()), tokyo.hello(0, Vec::new()));
-        assert_eq!((paris.link(&hellos.1), tokyo.link(&hellos.0)), (Ok(true), Ok(true)));
-        let now = Now { wall: 10_000, steady: 10_000 };
-        let member: [&[u8]; 4] = [b"HSET", RESERVED, b"tokyo", b"tokyo:6379"];
-        paris.store.execute(&member, &mut Replies::default());
-        paris.store.set_home(b"", "tokyo", true);
-        for line in ["QUIPU.HOME * tokyo FORCE", "SETNX two 2"] {
-            let words = line.split(' ').map(|word| ByteBuf::from(word.as_bytes())).collect();
-            paris.ask(Task { commands: vec![words], ..Task::default() }, now).unwrap();
-        }
-        paris.store.set_home(b"", "paris", true);
-        let mut out = Vec::new();
-        paris.decide_own(&mut out);
-        let answered: Vec<u64> = out
-            .iter()
-            .filter_map(|effect| if let Effect::Answer(number, _) = effect { Some(*number) } else { None })
-            .collect();
-        assert_eq!((answered, paris.store.has(b"two")), (vec![1], false));
     }
 }

@@ -1,5 +1,6 @@
 //! Tasks: the commands that a home runs for a client of any site.
 
+use std::collections::BTreeSet;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
@@ -11,8 +12,23 @@ use crate::homes::{Place, SEVERAL};
 use crate::journal::READERS;
 use crate::message::Message;
 use crate::queue::is_null;
+use crate::requests::is_digest;
 use crate::site::Effect;
 use crate::{Peer, Site};
+
+/// The error in place of a reply beyond the limit.
+const TOO_LARGE: &str =
+    "ERR the reply is too large for a command that runs at the home: ask for less at a time";
+
+/// The same for a command that may have changed something.
+const RAN_TOO_LARGE: &str = "ERR the command has run at the home, but its reply is too large to be returned";
+
+/// The error for a command that would take something after the reply of its transaction has reached the limit.
+const NOT_RUN: &str =
+    "ERR the command has not run, because the reply of its transaction is too large for the home";
+
+/// Bytes that each command of a transaction may reply with beyond the limit, so that short replies always arrive.
+const MIN_REPLY: usize = 256;
 
 /// Commands that a home runs together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,10 +39,24 @@ pub struct Task {
     pub database: usize,
     /// The commands. There are none if the client does not wait any more.
     pub commands: Vec<Vec<ByteBuf>>,
-    /// The watched keys of a transaction, as they are stored, each with the [digest](Store::digest) that the client relies on.
+    /// The watched keys of a transaction, as they are stored, each with the [digest](Site::watch_digest) that the client relies on.
     pub watched: Option<Vec<(ByteBuf, [u8; 20])>>,
     /// The user of the client, if the home must check what the commands do. Otherwise empty.
     pub user: String,
+}
+
+impl Task {
+    /// The error for a task for which a site has no [room](Site::has_room_for).
+    pub const NO_ROOM: &str =
+        "OOM too many bytes of commands wait for their home or for an element: the command has not run";
+
+    /// Returns the approximate memory of the task, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        let words = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
+        size_of::<Self>()
+            + self.key.len()
+            + words.map(|word| size_of::<ByteBuf>() + word.len()).sum::<usize>()
+    }
 }
 
 /// Knows what users may do.
@@ -40,17 +70,18 @@ impl Site {
     pub(crate) fn run(&mut self, task: &Task, out: &mut Vec<Effect>) -> Vec<u8> {
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
-            if watched.iter().any(|(name, digest)| self.store.digest(name) != *digest) {
+            if watched.iter().any(|(name, digest)| !is_digest(digest) || self.store.digest(name) != *digest) {
                 reply.null_array();
                 return reply.0;
             }
             reply.array(task.commands.len());
         }
-        let mut client = Client { site: self, database: task.database, user: &task.user, out };
+        let mut client =
+            Client { site: self, database: task.database, user: &task.user, is_full: false, out };
         for words in &task.commands {
             let (words, begin): (Vec<&[u8]>, _) =
                 (words.iter().map(|word| &word[..]).collect(), reply.0.len());
-            client.execute(&words, &mut reply);
+            client.execute_within_limit(&words, &mut reply);
             if task.watched.is_some() && begins_batch(&words) && !is_status(&reply.0[begin..]) {
                 return batch_refusal(reply.0.split_off(begin));
             }
@@ -61,11 +92,14 @@ impl Site {
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
     /// that was moved to another list stays there, where programs look for unfinished work.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
+        let [words] = &task.commands[..] else { return };
+        let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
+        if task.pieces().is_none() && !hands_out(&words) {
+            return;
+        }
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let replies = replies.take();
-        let [words] = &task.commands[..] else { return };
-        let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
         let addition = match (task.pieces(), &replies[..]) {
             // A buyer with an id asks again.
             (Some(_), [Reply::Integer(_)]) if words.len() == 4 => {
@@ -84,6 +118,28 @@ impl Site {
 /// the first command.
 pub fn begins_batch(words: &[&[u8]]) -> bool {
     words.len() > 2 && words[0].eq_ignore_ascii_case(b"quipu.from")
+}
+
+/// Returns a recorded error.
+pub(crate) fn error(text: &str) -> Vec<u8> {
+    let mut reply = Recording::default();
+    reply.error(text);
+    reply.0
+}
+
+/// Returns true if the reply of a call may be the only copy of something. Such a reply is no larger than the call's keys, or has the
+/// limit of scripts.
+fn hands_out(words: &[&[u8]]) -> bool {
+    let Some(command) = words.first().and_then(|name| Command::find(name)) else { return false };
+    match command.name {
+        "getdel" | "getset" | "lmove" | "blmove" => true,
+        "set" => words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"get")),
+        "xreadgroup" => {
+            let mut streams = BTreeSet::new();
+            command.keys_in(&words[1..]).all(|at| streams.insert(words[at + 1]))
+        }
+        name => name.contains("pop") || command.is_script() && command.writes,
+    }
 }
 
 /// Returns the reply to a transaction that this reply to its first command has ended: an error, or null as after `WATCH`.
@@ -137,10 +193,28 @@ struct Client<'a> {
     site: &'a mut Site,
     database: usize,
     user: &'a str,
+    /// True once a reply was too large. Further attempts would each take the time to fill the limit.
+    is_full: bool,
     out: &'a mut Vec<Effect>,
 }
 
 impl Client<'_> {
+    /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
+    /// command hands out is never dropped: it either does not run, or may exceed the limit.
+    fn execute_within_limit(&mut self, words: &[&[u8]], reply: &mut Recording) {
+        let (begin, limit) = (reply.0.len(), self.site.requests.limits.reply);
+        if hands_out(words) {
+            return if begin < limit { self.execute(words, reply) } else { reply.error(NOT_RUN) };
+        }
+        let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { limit });
+        if !reply.within(limit, |reply| self.execute(words, reply)) {
+            self.is_full = true;
+            let writes =
+                words.first().and_then(|name| Command::find(name)).is_none_or(|command| command.writes);
+            reply.error(if writes { RAN_TOO_LARGE } else { TOO_LARGE });
+        }
+    }
+
     fn execute(&mut self, words: &[&[u8]], out: &mut dyn Output) {
         match words.first().and_then(|name| Command::find(name)) {
             Some(command) if command.is_script() && command.takes(words.len()) => {

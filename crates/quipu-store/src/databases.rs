@@ -163,7 +163,7 @@ impl Store {
         for name in &changed {
             note_watched(&mut self.watched, name);
         }
-        self.watched.readers.note_all();
+        self.watched.note_swap();
     }
 }
 

@@ -192,16 +192,49 @@ enum Part<'a> {
 
 /// Replies as bytes, which another site can [play].
 #[derive(Clone, Debug, Default)]
-pub struct Recording(pub Vec<u8>);
+pub struct Recording(pub Vec<u8>, Room);
+
+/// The room in a [`Recording`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Room {
+    #[default]
+    Unlimited,
+    /// The recording ends at about this length, unless it has only one part.
+    Until(usize),
+    /// A part was left out.
+    Exceeded,
+}
 
 impl Recording {
+    /// Records a reply if the whole recording then has about `limit` bytes at most, or only one part. Returns false otherwise.
+    pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
+        let begin = self.0.len();
+        self.1 = Room::Until(limit);
+        reply(self);
+        let fits = std::mem::take(&mut self.1) != Room::Exceeded;
+        if !fits {
+            self.0.truncate(begin);
+            self.0.shrink_to_fit();
+        }
+        fits
+    }
+
     fn add(&mut self, part: &Part<'_>) {
+        let end = self.0.len() + if let Part::Bulk(value) = part { value.len() } else { 0 };
+        if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
+            self.1 = Room::Exceeded;
+            return;
+        }
         let bytes = std::mem::take(&mut self.0);
         self.0 = postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
     }
 }
 
 impl Output for Recording {
+    fn is_full(&self) -> bool {
+        self.1 == Room::Exceeded
+    }
+
     fn status(&mut self, text: &str) {
         self.add(&Part::Status(text));
     }

@@ -13,14 +13,18 @@ use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
 
-/// The keys and the content that a client waits for.
+/// The content that a client waits for under one key. A key offers either something or nothing to all clients with equal ones.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wanted(What);
 
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum What {
-    /// An element of a list or a sorted set.
-    Element(Kind),
-    /// Entries after places in streams, which have these names.
-    Entries(Vec<(Vec<u8>, Arrival)>),
+    /// An element of a list.
+    Element,
+    /// A member of a sorted set.
+    Member,
+    /// Entries after a place in a stream.
+    Entries(Arrival),
     /// An entry for the consumer group with this name.
     Undelivered(Vec<u8>),
     /// This many pieces in this site's part of a stock.
@@ -72,17 +76,20 @@ impl Command {
 }
 
 impl Store {
-    /// Returns what a call waits for, in the selected database.
-    pub fn wanted(&self, command: &Command, arguments: &[&[u8]]) -> Wanted {
-        if let Some(count) = command.pieces(arguments) {
-            return Wanted(What::Pieces(count));
-        }
-        Wanted(match command.reading(arguments) {
-            Some(Reading { group: Some((group, _)), .. }) => What::Undelivered(group.to_vec()),
-            Some(reading) => What::Entries(self.places(&reading)),
-            None if command.name.starts_with("bz") => What::Element(Kind::Scores),
-            None => What::Element(Kind::List),
-        })
+    /// Returns the stored names of the keys that a call waits for in the selected database, each with the content.
+    pub fn wanted(&self, command: &Command, arguments: &[&[u8]]) -> Vec<(Vec<u8>, Wanted)> {
+        let what = match (command.pieces(arguments), command.reading(arguments)) {
+            (Some(count), _) => What::Pieces(count),
+            (_, Some(Reading { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
+            (_, Some(reading)) => {
+                let places = self.places(&reading).into_iter();
+                return places.map(|(name, place)| (name, Wanted(What::Entries(place)))).collect();
+            }
+            _ if command.name.starts_with("bz") => What::Member,
+            _ => What::Element,
+        };
+        let names = command.sources(arguments).map(|at| self.name_of(arguments[at]).into_owned());
+        names.map(|name| (name, Wanted(what.clone()))).collect()
     }
 
     /// Returns true if a key has what a client waits for. The key has its stored name.
@@ -95,19 +102,14 @@ impl Store {
                 Err(_) => true,
             },
             What::Pieces(count) => self.stock(name).here >= *count,
-            What::Element(kind) => self.get(name).and_then(Content::kind) == Some(*kind),
-            What::Entries(places) => {
-                let place = places.iter().find(|(key, _)| key == name);
-                let stream = self.stream(name).ok().flatten();
-                place
-                    .zip(stream)
-                    .is_some_and(|((_, place), stream)| stream.arrived_after(*place).next().is_some())
+            What::Element => self.get(name).and_then(Content::kind) == Some(Kind::List),
+            What::Member => self.get(name).and_then(Content::kind) == Some(Kind::Scores),
+            What::Entries(place) => {
+                matches!(self.stream(name), Ok(Some(stream)) if stream.arrived_after(*place).next().is_some())
             }
         }
     }
-}
 
-impl Store {
     /// Returns the error for a client that has waited for a consumer group which is gone.
     pub fn lost(&self, name: &[u8], wanted: &Wanted) -> Option<&'static str> {
         let What::Undelivered(group) = &wanted.0 else { return None };

@@ -1,28 +1,15 @@
 //! Keys whose changes somebody has to know: for `WATCH` they are counted, for `CLIENT TRACKING` reported, and for clients that wait
 //! for elements listed.
 
+mod compare;
 mod readers;
 
 use std::collections::BTreeMap;
 
 use super::Store;
-use crate::{RESERVED, Replies, Reply, lean};
+use crate::RESERVED;
 use readers::Readers;
 pub use readers::Stale;
-
-/// A command, the words after its key, and the number of parts of the reply that belong together.
-type Reader = (&'static [u8], &'static [&'static [u8]], usize);
-
-/// The commands that read all content of a type.
-const READERS: [Reader; 7] = [
-    (b"get", &[], 1),
-    (b"hgetall", &[], 2),
-    (b"smembers", &[], 1),
-    (b"pfcount", &[], 1),
-    (b"zrange", &[b"0", b"-1", b"withscores"], 2),
-    (b"lrange", &[b"0", b"-1"], usize::MAX),
-    (b"xrange", &[b"-", b"+"], usize::MAX),
-];
 
 #[derive(Default)]
 pub(crate) struct Watched {
@@ -30,10 +17,12 @@ pub(crate) struct Watched {
     pub(crate) counts: BTreeMap<Vec<u8>, (u64, usize)>,
     /// The number of changes of the reserved key, which the server always has to know.
     reserved: u64,
-    /// The watched keys for whose elements clients wait, with the number of clients.
-    awaited: BTreeMap<Vec<u8>, usize>,
+    /// The watched keys for whose elements clients wait, with the number of clients, and true if the key is in `ready`.
+    awaited: BTreeMap<Vec<u8>, (usize, bool)>,
     /// Those that have changed.
     ready: Vec<Vec<u8>>,
+    /// True if the awaited names may belong to other databases than when their clients began to wait.
+    is_swapped: bool,
     pub(crate) readers: Readers,
 }
 
@@ -42,6 +31,19 @@ impl Watched {
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.counts.is_empty() && !self.readers.is_on()
+    }
+
+    /// Notes that databases were exchanged.
+    pub(crate) fn note_swap(&mut self) {
+        self.is_swapped |= !self.awaited.is_empty();
+        self.readers.note_all();
+    }
+
+    fn note_ready(&mut self, key: &[u8]) {
+        if let Some((_, is_ready @ false)) = self.awaited.get_mut(key) {
+            *is_ready = true;
+            self.ready.push(key.to_vec());
+        }
     }
 }
 
@@ -67,13 +69,13 @@ impl Store {
     /// Lists a key from now on when it has changed. Each call needs one call of [`Store::end_wait`].
     pub fn await_key(&mut self, key: &[u8]) {
         self.watch(key);
-        *self.watched.awaited.entry(key.to_vec()).or_default() += 1;
+        self.watched.awaited.entry(key.to_vec()).or_default().0 += 1;
     }
 
     /// Ends one [`Store::await_key`].
     pub fn end_wait(&mut self, key: &[u8]) {
         self.unwatch(key);
-        if let Some(clients) = self.watched.awaited.get_mut(key) {
+        if let Some((clients, _)) = self.watched.awaited.get_mut(key) {
             *clients -= 1;
             if *clients == 0 {
                 self.watched.awaited.remove(key);
@@ -81,35 +83,31 @@ impl Store {
         }
     }
 
-    /// Returns true if an awaited key has changed.
+    /// Returns true if an awaited key has changed, or databases were exchanged.
     #[inline]
     pub const fn has_ready(&self) -> bool {
-        !self.watched.ready.is_empty()
+        !self.watched.ready.is_empty() || self.watched.is_swapped
+    }
+
+    /// Returns true if databases were exchanged since the last call. Clients then wait for other stored names.
+    pub const fn take_swapped(&mut self) -> bool {
+        std::mem::replace(&mut self.watched.is_swapped, false)
+    }
+
+    /// Lists an awaited key as if it had changed.
+    pub fn note_ready(&mut self, key: &[u8]) {
+        self.watched.note_ready(key);
     }
 
     /// Takes the awaited keys that have changed since the last call, in this order.
     pub fn take_ready(&mut self) -> Vec<Vec<u8>> {
-        std::mem::take(&mut self.watched.ready)
-    }
-
-    /// Returns a digest of what readers see under a stored name. Sites that show the same have the same one. This takes time in
-    /// proportion to the content.
-    pub fn digest(&mut self, name: &[u8]) -> [u8; 20] {
-        let mut digest = sha1_smol::Sha1::new();
-        for (reader, options, width) in READERS {
-            let mut replies = Replies::default();
-            self.execute(&[&[reader, name], options].concat(), &mut replies);
-            let parts = match replies.take().pop() {
-                Some(Reply::Array(parts)) => parts,
-                reply => reply.into_iter().collect(),
-            };
-            // Sites can list the same entries in different orders.
-            let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
-            lean::sort(&mut entries);
-            let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
-            digest.update(&bytes);
+        let ready = std::mem::take(&mut self.watched.ready);
+        for key in &ready {
+            if let Some((_, is_ready)) = self.watched.awaited.get_mut(key) {
+                *is_ready = false;
+            }
         }
-        digest.digest().bytes()
+        ready
     }
 
     /// Takes over the clock, the format, the watched keys and missing values of a store that this one replaces. The watched
@@ -126,7 +124,7 @@ impl Store {
         self.watched.counts.values_mut().for_each(|(changes, _)| *changes += 1);
         self.watched.reserved += 1;
         self.watched.ready = self.watched.awaited.keys().cloned().collect();
-        self.watched.readers.note_all();
+        self.watched.note_swap();
         self.take_values_of(old);
         (self.may_flush, self.recent.most) = (false, old.recent.most);
         let (policy, samples) = old.policy();
@@ -153,9 +151,7 @@ pub(crate) fn note_watched(watched: &mut Watched, key: &[u8]) {
     watched.reserved += u64::from(key == RESERVED);
     if let Some((changes, _)) = watched.counts.get_mut(key) {
         *changes += 1;
-        if watched.awaited.contains_key(key) && watched.ready.last().is_none_or(|last| last != key) {
-            watched.ready.push(key.to_vec());
-        }
+        watched.note_ready(key);
     }
     watched.readers.note(key);
 }

@@ -302,7 +302,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
     let command = crate::Command::find(b"xread").unwrap();
     let words = tokyo.with_places(command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"]).unwrap();
     let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-    let wanted = tokyo.wanted(command, &words);
+    let wanted = tokyo.wanted(command, &words).remove(0).1;
     assert!(!tokyo.offers(b"x", &wanted));
     for frame in paris.take_frames() {
         assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
