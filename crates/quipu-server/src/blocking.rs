@@ -9,7 +9,7 @@ use serde_bytes::ByteBuf;
 use crate::clock::now;
 use crate::goal::Goal;
 use crate::homes::copied;
-use crate::server::Server;
+use crate::server::{Block, Server};
 use crate::session::{After, Session};
 
 impl Session {
@@ -45,10 +45,14 @@ impl Session {
         match result {
             Ok(reply) => {
                 play(&reply, &mut self.out);
+                if self.out.is_full() {
+                    server.site.put_back(&task, &reply);
+                }
                 self.note_write(server);
                 server.serve_waiting();
             }
             Err(number) => {
+                server.queues.count(&task, 1);
                 server.blocked.insert(number, (Rc::clone(&self.client), task.clone()));
                 self.asked = Some((number, task));
                 self.after = After::Wait(Goal::Element(number), millis);
@@ -60,14 +64,16 @@ impl Session {
         }
     }
 
-    /// Ends the request after the client has its reply.
+    /// Ends the request after its reply was written. If that exceeds the client's output limit, its elements are put back.
     pub(crate) fn end_request(&mut self, server: &mut Server, goal: &Goal) {
-        if let Goal::Element(number) = goal {
-            // This has no effect if the request has an answer.
-            server.site.abandon(*number);
-            server.blocked.remove(number);
+        if let Goal::Answer(number) | Goal::Element(number) = goal
+            && !self.out.is_full()
+            && server.answers.remove(number).is_some()
+        {
+            server.unblock(*number);
+            self.asked = None;
         }
-        self.asked = None;
+        self.abandon(server);
         // The reply waits until the log has the result, and everything that the home knew.
         self.note_write(server);
     }
@@ -75,20 +81,42 @@ impl Session {
     /// Gives up a request whose client has gone, or waits no longer. What the home has already taken for it is put back.
     pub(crate) fn abandon(&mut self, server: &mut Server) {
         if let Some((number, task)) = self.asked.take() {
-            server.blocked.remove(&number);
+            server.unblock(number);
             match server.answers.remove(&number) {
                 Some(Outcome::Reply(reply)) => {
                     server.site.put_back(&task, &reply);
                     server.serve_waiting();
+                    server.changed.notify_one();
                 }
                 Some(_) => {}
-                None => server.site.abandon(number),
+                None => {
+                    server.site.abandon(number);
+                    if server.site.is_guest() {
+                        // A link tells the home.
+                        server.news.send_modify(|times| *times += 1);
+                    }
+                }
             }
         }
     }
 }
 
 impl Server {
+    /// Forgets that the client of a request is blocked.
+    fn unblock(&mut self, number: u64) {
+        if let Some((_, task)) = self.blocked.remove(&number) {
+            self.queues.count(&task, -1);
+        }
+    }
+
+    /// Ends the waits of the blocked clients in the entered shard with an error: `MOVED`, if another server has their keys.
+    pub(crate) fn redirect_blocked(&self) {
+        for (client, _) in self.blocked.values() {
+            client.block.set(Block::Failed);
+            client.unblocked.notify_one();
+        }
+    }
+
     /// Returns true if the time of a client that waits for an element is over, but its home may just have taken one for it.
     pub(crate) fn has_late_answer(&mut self, goal: &Goal) -> bool {
         let Goal::Element(number) = goal else { return false };

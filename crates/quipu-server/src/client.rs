@@ -83,6 +83,9 @@ pub(crate) async fn serve(
         }),
         () = client.killed.notified() => Ok(End::Left),
     };
+    if server.borrow().is_closing() && matches!(end, Ok(End::Left)) {
+        Box::pin(crate::stop::flush(&mut session, &mut reader, &outgoing)).await;
+    }
     {
         let mut server = server.borrow_mut();
         session.reset(&mut server);

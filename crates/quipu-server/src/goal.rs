@@ -6,7 +6,6 @@ use quipu_crdt::VersionVector;
 use quipu_site::Outcome;
 use quipu_store::Output;
 
-use crate::homes::answer;
 use crate::moving::Progress;
 use crate::resp::Writer;
 use crate::server::Server;
@@ -64,11 +63,8 @@ impl Goal {
             Self::Independent(progress) => out.status(&progress.farewell()),
             Self::Version(_) if self.is_reached(server) => out.status("OK"),
             Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
-            Self::Element(number) if !self.has_reply(server) => {
-                server.answers.remove(number);
-                out.null_array();
-            }
-            Self::Answer(number) | Self::Element(number) => answer(server.answers.remove(number), out),
+            Self::Element(_) if !self.has_reply(server) => out.null_array(),
+            Self::Answer(number) | Self::Element(number) => server.write_answer(*number, out),
         }
     }
 }

@@ -4,11 +4,12 @@ use quipu_site::{Outcome, Place, SEVERAL, Task};
 use quipu_store::{Command, Output, play};
 use serde_bytes::ByteBuf;
 
+use crate::buffers::Buffers;
 use crate::clock::now;
 use crate::commands::Known;
 use crate::goal::Goal;
 use crate::resp::Writer;
-use crate::server::Server;
+use crate::server::{Client, Server};
 use crate::session::{After, Session};
 
 /// The error for a command whose outcome is unknown.
@@ -78,7 +79,7 @@ impl Session {
             return true;
         }
         let digests = names.into_iter().map(|name| {
-            let digest = server.site.store.digest(&name);
+            let digest = server.site.watch_digest(&name);
             (ByteBuf::from(name), digest)
         });
         let watched = digests.collect();
@@ -114,6 +115,9 @@ impl Session {
             watched,
             user: server.limited_user(&self.client),
         };
+        if !server.site.has_room_for(&task) {
+            return self.out.error(Task::NO_ROOM);
+        }
         match server.site.ask(task.clone(), now()) {
             Ok(number) => {
                 self.asked = Some((number, task));
@@ -151,12 +155,20 @@ pub(crate) fn copied(words: &[&[u8]]) -> Vec<ByteBuf> {
     words.iter().map(|word| ByteBuf::from(*word)).collect()
 }
 
-/// Writes the end of a request.
-pub(crate) fn answer(outcome: Option<Outcome>, out: &mut Writer) {
-    match outcome {
-        Some(Outcome::Reply(reply)) => play(&reply, out),
-        Some(Outcome::Refused(home)) => out.error(&unreachable(&home)),
-        Some(Outcome::Unknown) | None => out.error(UNKNOWN),
+impl Server {
+    /// Writes the end of a request. It stays among the answers, for the case that it exceeds the client's output limit.
+    pub(crate) fn write_answer(&self, number: u64, out: &mut Writer) {
+        match self.answers.get(&number) {
+            Some(Outcome::Reply(reply)) => play(reply, out),
+            Some(Outcome::Refused(home)) => out.error(&unreachable(home)),
+            Some(Outcome::Unknown) | None => out.error(UNKNOWN),
+        }
+    }
+
+    /// Applies the output limit of an ordinary client to the replies that this site collects for others.
+    pub(crate) fn limit_forwarded_replies(&mut self) {
+        let limit = self.reply_limit(&Client { buffers: Buffers::new(&self.budget), ..Client::default() });
+        self.site.limit_replies(limit);
     }
 }
 

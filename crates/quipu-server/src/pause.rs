@@ -11,6 +11,9 @@ use crate::commands::Known;
 use crate::server::Server;
 use crate::session::Session;
 
+/// A time that no stop takes, in milliseconds.
+const UNTIL_STOP: u64 = 3_600_000;
+
 /// A pause of this site's clients.
 #[derive(Clone)]
 pub(crate) struct Pause {
@@ -18,6 +21,8 @@ pub(crate) struct Pause {
     end: u64,
     /// True if all commands wait, not only those that write.
     is_for_all: bool,
+    /// True if the server stops. Nothing ends such a pause.
+    is_final: bool,
     ended: Rc<Notify>,
 }
 
@@ -37,16 +42,32 @@ impl Pause {
 impl Server {
     /// Begins a pause, or extends the current one.
     pub(crate) fn pause(&mut self, millis: u64, is_for_all: bool) {
-        let new = Pause { end: steady().saturating_add(millis), is_for_all, ended: Rc::new(Notify::new()) };
+        if self.pause.as_ref().is_some_and(|pause| pause.is_final) {
+            return;
+        }
+        let (end, ended) = (steady().saturating_add(millis), Rc::new(Notify::new()));
+        let new = Pause { end, is_for_all, is_final: false, ended };
         self.pause = Some(match self.pause.take().filter(|pause| pause.end > steady()) {
             Some(old) => Pause { end: old.end.max(new.end), is_for_all: old.is_for_all || is_for_all, ..old },
             None => new,
         });
     }
 
+    /// Pauses commands until the server has stopped: those that write, or all. It replaces any other pause.
+    pub(crate) fn pause_until_stop(&mut self, is_for_all: bool) {
+        let ended = self.pause.take().map(|pause| pause.ended).unwrap_or_default();
+        ended.notify_waiters();
+        self.pause = Some(Pause { end: steady() + UNTIL_STOP, is_for_all, is_final: true, ended });
+    }
+
+    /// Returns true once a stop has paused all commands, and closes the connections.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.pause.as_ref().is_some_and(|pause| pause.is_final && pause.is_for_all)
+    }
+
     /// Ends the pause.
     pub(crate) fn resume(&mut self) {
-        if let Some(pause) = self.pause.take() {
+        if let Some(pause) = self.pause.take_if(|pause| !pause.is_final) {
             pause.ended.notify_waiters();
         }
     }

@@ -384,6 +384,7 @@ impl Server {
             }
         }
         self.measure_memory();
+        self.limit_forwarded_replies();
         let disk = self.log.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
         for warning in disk.take_warnings() {

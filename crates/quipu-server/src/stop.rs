@@ -1,26 +1,49 @@
 //! The end of a server.
+//!
+//! A clean stop pauses writes, drains the open requests, passes its homes and changes on, and sends the remaining replies.
 
+use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Log;
+use quipu_store::Output;
+use tokio::io::AsyncReadExt;
+use tokio::time::{sleep, timeout};
 
+use crate::buffers::Buffer;
+use crate::commands::Known;
+use crate::outgoing::Outgoing;
 use crate::ranges::Ranges;
 use crate::reports::Level;
+use crate::server::Server;
+use crate::session::Session;
 use crate::shard::Handle;
+use crate::stream::ReadEnd;
+use crate::tasks::spawn;
 use crate::{StartError, clock, journal, link};
 
-/// Longest time that a stop waits for the next home.
-const HAND_OVER: Duration = Duration::from_secs(1);
+/// Longest time that a stop waits for the results of its requests.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Longest time that a stop waits for clients that leave, for a site that takes its stocks, and for the log that all sites share.
+/// The same while their homes are not linked. A link that has just ended can begin again meanwhile.
+const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Longest time that a stop waits until the linked sites have its changes.
+const HAND_OVER: Duration = Duration::from_secs(10);
+
+/// Longest time that a stop waits for clients to take their replies.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time without input after which a connection is closed. Input that meets a closed socket resets the connection, and the replies
+/// that the operating system has not sent yet are lost.
+const LINGER: Duration = Duration::from_millis(50);
+
+/// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the log that all sites share.
 const LEAVING: Duration = Duration::from_secs(5);
 
 /// Time without a command after which no client is left.
 const QUIET: Duration = Duration::from_millis(300);
-
-/// Longest pause of writes before the end, in milliseconds.
-const MORE_THAN_ENOUGH: u64 = 3_600_000;
 
 /// Cells of keys that are searched for stocks without a break.
 const CELLS: u32 = 10_000;
@@ -31,7 +54,45 @@ const STOCKS_STAY: &str =
 /// Time between two looks.
 const SHORT: Duration = Duration::from_millis(5);
 
-/// Moves the homes of this site to a linked one, waits until that knows it, and commits all changes.
+/// Waits until a condition holds or the time is over. Returns true if it holds.
+async fn until(server: &Handle, limit: Duration, holds: &mut dyn FnMut(&Server) -> bool) -> bool {
+    let begin = clock::instant();
+    while !holds(&server.borrow()) {
+        if begin.elapsed() >= limit {
+            return false;
+        }
+        sleep(SHORT).await;
+    }
+    true
+}
+
+/// Takes back the requests of a shard that gets no new ones, and waits until their clients have what the homes have taken for them.
+/// The other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
+pub(crate) async fn drain(shard: &Handle, redirects: bool) -> bool {
+    shard.borrow_mut().site.recall_requests();
+    shard.borrow().news.send_modify(|times| *times += 1);
+    let mut linked = clock::instant();
+    let mut is_over = |server: &Server| {
+        if server.site.undrained_requests().any(|is_linked| is_linked) {
+            linked = clock::instant();
+        }
+        server.site.undrained_requests().next().is_none() || linked.elapsed() >= RELINK_TIMEOUT
+    };
+    until(shard, DRAIN_TIMEOUT, &mut is_over).await;
+    let undrained = shard.borrow().site.undrained_requests().count();
+    if redirects {
+        shard.borrow().redirect_blocked();
+    }
+    let mut are_served = |server: &Server| {
+        let are_released = server.held.is_empty() || server.log.disk().has_problem();
+        server.answers.is_empty() && are_released && (!redirects || server.blocked.is_empty())
+    };
+    until(shard, FLUSH_TIMEOUT, &mut are_served).await;
+    undrained == 0
+}
+
+/// Moves the homes of this site to a linked one, commits all changes, and waits until the linked sites have them. They can be results
+/// that clients there wait for, or elements that were put back.
 async fn hand_over(server: &Handle) {
     let (heir, end) = {
         let mut server = server.borrow_mut();
@@ -39,12 +100,21 @@ async fn hand_over(server: &Handle) {
         server.commit();
         (heir, server.log.end())
     };
-    let begin = clock::instant();
-    while let Some(heir) = heir
-        && begin.elapsed() < HAND_OVER
-        && server.borrow().site.peer(heir).is_some_and(|peer| peer.is_linked() && peer.known() < end)
-    {
-        tokio::time::sleep(SHORT).await;
+    let behind = |server: &Server| {
+        let peers = server.site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
+        let awaited =
+            peers.filter(|(name, _)| Some(*name) == heir || server.site.is_reachable(name.as_str()));
+        awaited.map(|(name, _)| name.to_string()).collect::<Vec<_>>()
+    };
+    let mut is_over = |server: &Server| {
+        behind(server).is_empty() || server.log.disk().has_problem() || server.site.is_loading()
+    };
+    if !until(server, HAND_OVER, &mut is_over).await {
+        let server = server.borrow();
+        let names = behind(&server).join(", ");
+        server
+            .reports
+            .tell(Level::Warning, format!("the latest changes of this site have not reached {names}"));
     }
     server.borrow_mut().commit();
 }
@@ -61,7 +131,7 @@ async fn send_clients_away(server: &Handle) -> bool {
         if std::mem::replace(&mut commands, now) == now {
             break;
         }
-        tokio::time::sleep(QUIET).await;
+        sleep(QUIET).await;
     }
     true
 }
@@ -95,12 +165,71 @@ pub(crate) async fn hand_on(server: &Handle) -> bool {
 
 /// Waits until the log that all sites share has all changes of this one, if it can be reached.
 async fn hand_in(server: &Handle) {
-    let begin = clock::instant();
-    while begin.elapsed() < LEAVING
-        && matches!(server.borrow().shared_log(), Some((true, missing)) if missing > 0)
-    {
-        tokio::time::sleep(SHORT).await;
+    let mut is_over = |server: &Server| !matches!(server.shared_log(), Some((true, missing)) if missing > 0);
+    until(server, LEAVING, &mut is_over).await;
+}
+
+/// Drains a shard of a server that stops, and passes its stocks, homes and changes on.
+async fn wind_down(shard: Rc<Handle>, has_replacement: bool) {
+    if !drain(&shard, has_replacement).await {
+        let server = shard.borrow();
+        let count = server.site.undrained_requests().count();
+        let problem = format!(
+            "the home has not answered {count} requests of this site's clients: elements that it has taken for them are lost"
+        );
+        server.reports.tell(Level::Warning, problem);
     }
+    let begin = clock::instant();
+    // A new server announces its ranges before it has links.
+    while has_replacement && !give_stocks_away(&shard).await {
+        if begin.elapsed() >= LEAVING {
+            shard.borrow().reports.tell(Level::Warning, STOCKS_STAY);
+            break;
+        }
+        sleep(QUIET).await;
+    }
+    shard.borrow_mut().site.close_to_requests();
+    hand_on(&shard).await;
+}
+
+/// Ends all connections of clients once they have their replies.
+async fn close_clients(server: &Handle) {
+    server.borrow_mut().pause_until_stop(true);
+    // Responses over HTTP pass through several tasks.
+    sleep(SHORT).await;
+    let last = server.borrow().last_client;
+    let mut is_over = |server: &Server| {
+        let clients = server.clients.range(..=last).map(|(_, client)| client);
+        for client in clients.clone().filter(|client| client.buffers.get(Buffer::Output) == 0) {
+            client.killed.notify_one();
+        }
+        clients.count() == 0 || server.log.disk().has_problem()
+    };
+    if !until(server, FLUSH_TIMEOUT, &mut is_over).await {
+        let server = server.borrow();
+        let count = server.clients.range(..=last).count();
+        server.reports.tell(Level::Warning, format!("{count} clients have not read their last replies"));
+    }
+}
+
+/// Sends the remaining replies and messages of a connection that a stop closes. Further input is discarded.
+pub(crate) async fn flush(session: &mut Session, reader: &mut ReadEnd, outgoing: &Outgoing) {
+    let replies = async {
+        outgoing.finish().await?;
+        session.deliver_waiting();
+        if !session.out.is_full() {
+            outgoing.take(&mut session.out.bytes);
+        }
+        outgoing.finish().await
+    };
+    let mut input = vec![0; 4 << 10];
+    // The client may have to write a whole pipeline before it reads.
+    let discard = async {
+        while reader.read(&mut input).await.is_ok_and(|length| length > 0) {}
+        pending().await
+    };
+    let sent = tokio::select! { sent = replies => sent, never = discard => never };
+    while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..))) {}
 }
 
 /// Waits for a signal or `SHUTDOWN`, and then takes leave of the other sites.
@@ -112,20 +241,25 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
     let has_replacement = send_clients_away(server).await;
     // What is acknowledged from now on could not reach the other sites any more.
-    server.borrow_mut().pause(MORE_THAN_ENOUGH, false);
+    server.borrow_mut().pause_until_stop(false);
+    // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
+    let read = Known::find(&[b"get"]);
+    until(server, LEAVING, &mut |server| !matches!(read.and_then(|read| server.hold(read)), Some(Ok(_))))
+        .await;
     let shards = server.borrow().held();
-    let begin = clock::instant();
+    if !server.borrow().has_script() {
+        let tasks: Vec<_> =
+            shards.iter().map(|range| spawn(wind_down(server.of(*range), has_replacement))).collect();
+        for task in tasks {
+            if let Err(error) = task.await {
+                server.borrow().reports.tell(Level::Warning, format!("the stop is incomplete: {error}"));
+            }
+        }
+        close_clients(server).await;
+    }
     for range in &shards {
         let shard = server.of(*range);
-        // A new server announces its ranges before it has links.
-        while has_replacement && !give_stocks_away(&shard).await {
-            if begin.elapsed() >= LEAVING {
-                shard.borrow().reports.tell(Level::Warning, STOCKS_STAY);
-                break;
-            }
-            tokio::time::sleep(QUIET).await;
-        }
-        hand_on(&shard).await;
+        shard.borrow_mut().commit();
         link::close_all(&shard).await;
         journal::leave(&shard).await;
     }

@@ -11,14 +11,14 @@ use crate::clock::instant;
 use crate::journal::SharedLog;
 use crate::link::wait_for_script;
 use crate::reports::Level;
-use crate::server::{Block, Server};
+use crate::server::Server;
 use crate::shard::Handle;
 use crate::{StartError, journal, start, stop};
 
 /// Interval at which the server looks for work, and whether something has ended.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Longest time for clients that wait in a shard which ends, and for the site that takes it over.
+/// Longest time for the site that takes a shard over.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
@@ -145,12 +145,13 @@ async fn give(server: &Rc<Handle>, range: u16) {
         ranges.give_up(range);
     }
     journal::tell_holders(server).await;
-    let begin = instant();
-    while begin.elapsed() < PATIENCE && shard.borrow().send_waiting_away() {
-        sleep(LOOK).await;
-    }
+    let is_drained = stop::drain(&shard, true).await;
     wait_for_script(&shard).await;
-    if stop::give_stocks_away(&shard).await && stop::hand_on(&shard).await && is_taken_over(&shard).await {
+    if is_drained
+        && stop::give_stocks_away(&shard).await
+        && stop::hand_on(&shard).await
+        && is_taken_over(&shard).await
+    {
         close(server, &shard, range).await;
     }
     if let Some(ranges) = &mut server.borrow_mut().ranges {
@@ -195,15 +196,4 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     }
     // If the range returns, it comes from the others. A folder that is left over only takes space.
     let _ = std::fs::remove_dir_all(folder);
-}
-
-impl Server {
-    /// Ends the waits of clients in the entered shard. Returns true while there are some.
-    fn send_waiting_away(&self) -> bool {
-        for (client, _) in self.blocked.values() {
-            client.block.set(Block::Failed);
-            client.unblocked.notify_one();
-        }
-        !self.blocked.is_empty() || !self.held.is_empty()
-    }
 }

@@ -1,5 +1,7 @@
 //! Clients that wait for an element: `BLPOP` and its relatives.
 
+mod stops;
+
 use std::collections::BTreeSet;
 
 use crate::Site;
@@ -154,4 +156,31 @@ fn info_shows_each_queue_with_its_home_and_length() {
     let lines = "queue0:home=paris,db=0,key=jobs,length=2,waiting_clients=0\\r\\n\
                  queue1:home=paris,db=0,key=a%2Cb,length=0,waiting_clients=1\\r\\n";
     client.until("INFO queues", |info| info.contains(lines));
+}
+
+#[test]
+fn swapdb_wakes_the_clients_of_all_sites() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let mut waiting = [begin(&tokyo, "BLPOP jobs 0", &paris, 1), begin(&paris, "BLPOP jobs 0", &paris, 2)];
+    tokyo.client().expect(&[("SELECT 1", "+OK"), ("RPUSH jobs a b", ":2"), ("SWAPDB 0 1", "+OK")]);
+    assert_eq!(waiting.each_mut().map(Client::reply), ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]);
+}
+
+#[test]
+fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let limit = ("CONFIG SET client-output-buffer-limit \"normal 10kb 0 0\"", "+OK");
+    let job = "x".repeat(20_000);
+    paris.client().expect(&[limit, ("QUIPU.HOME big: paris", "+OK"), ("SETRANGE big:k 8000 x", ":8001")]);
+    tokyo.client().until("MGET big:k big:k", |reply| reply.starts_with("-ERR the reply is too large"));
+    tokyo.client().expect(&[limit, (&format!("RPUSH jobs {job}"), ":1")]);
+    for (site, line) in [(&tokyo, "LPOP jobs"), (&tokyo, "BLPOP jobs 0"), (&paris, "BLPOP jobs 0")] {
+        let mut worker = site.client();
+        worker.send(format!("{line}\r\n").as_bytes());
+        assert_eq!(worker.rest(), "");
+        site.client().expect(&[("LLEN jobs", ":1")]);
+        paris.client().until("LLEN jobs", |reply| reply == ":1");
+    }
 }

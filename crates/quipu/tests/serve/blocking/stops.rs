@@ -1,0 +1,110 @@
+//! A clean stop loses no job.
+
+use super::until_waiting;
+use crate::Site;
+use crate::client::Client;
+use crate::proxy::Proxy;
+
+/// Starts paris, the home, and tokyo, which reaches it through a proxy.
+fn far_apart() -> (Site, Site, Proxy) {
+    let proxy = Proxy::start();
+    let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
+    proxy.lead_to(paris.port);
+    // Paris must not reach tokyo past the proxy.
+    let tokyo = Site::start("tokyo", &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port));
+    tokyo.client().until("LPOP none", |reply| reply == "$-1");
+    (paris, tokyo, proxy)
+}
+
+fn send(site: &Site, line: &str) -> Client {
+    let mut client = site.client();
+    client.send(format!("{line}\r\n").as_bytes());
+    client
+}
+
+/// Each command that waits, and one that has a job for it.
+const WAITS: [(&str, &str); 4] = [
+    ("BLPOP list 0", "RPUSH list job"),
+    ("BLMOVE source active LEFT LEFT 0", "RPUSH source job"),
+    ("BZPOPMIN scores 0", "ZADD scores 1 job"),
+    ("XREADGROUP GROUP g c BLOCK 0 STREAMS stream >", "XADD stream * a job"),
+];
+
+#[test]
+fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
+    let (paris, mut tokyo, proxy) = far_apart();
+    let mut producer = paris.client();
+    producer.expect(&[("XGROUP CREATE stream g $ MKSTREAM", "+OK"), ("RPUSH ready job job", ":2")]);
+    producer.expect(&[("SADD set job", ":1")]);
+    let mut workers = Vec::from(WAITS.map(|(line, _)| send(&tokyo, line)));
+    let idle = send(&tokyo, "BLPOP later 0");
+    until_waiting(&paris, 5);
+    proxy.shape(250, None);
+    let takes = ["LPOP ready", "SPOP set", "EVAL \"return redis.call('LPOP', KEYS[1])\" 1 ready"];
+    workers.extend(takes.map(|line| send(&tokyo, line)));
+    producer.until("EXISTS ready set", |reply| reply == ":0");
+    producer.pipeline(&WAITS.map(|(_, line)| line.to_owned()));
+    assert_eq!(tokyo.stop(), Some(0));
+    for worker in workers {
+        let reply = worker.rest();
+        assert!(reply.contains("job"), "{reply}");
+    }
+    // As in Redis, a client without a job loses its connection and gets no reply.
+    assert_eq!(idle.rest(), "");
+    producer.expect(&[("RPUSH later job", ":1"), ("EXISTS later list source scores", ":1")]);
+}
+
+#[test]
+fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() {
+    let (paris, mut tokyo, proxy) = far_apart();
+    let worker = send(&tokyo, "BLPOP jobs 0");
+    until_waiting(&paris, 1);
+    proxy.shape(250, None);
+    paris.client().expect(&[("RPUSH jobs a", ":1"), ("LLEN jobs", ":0")]);
+    drop(worker);
+    tokyo.client().until("INFO clients", |info| info.contains("blocked_clients:0"));
+    assert_eq!(tokyo.stop(), Some(0));
+    paris.client().expect(&[("LRANGE jobs 0 -1", "*[\"a\"]")]);
+}
+
+#[test]
+fn a_home_that_stops_sends_its_results_over_a_slow_link() {
+    let (mut paris, tokyo, proxy) = far_apart();
+    let [mut served, mut waiting] = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
+    until_waiting(&paris, 2);
+    proxy.shape(20, Some(2_000_000));
+    let job = "x".repeat(1_500_000);
+    let mut producer = paris.client();
+    producer.send(format!("*3\r\n$5\r\nRPUSH\r\n$4\r\njobs\r\n${}\r\n{job}\r\n", job.len()).as_bytes());
+    assert_eq!(producer.reply(), ":1");
+    assert_eq!(paris.stop(), Some(0));
+    assert!(served.reply().contains(&job));
+    tokyo.client().expect(&[("RPUSH later a", ":1")]);
+    assert_eq!(waiting.reply(), "*[\"later\" \"a\"]");
+}
+
+#[test]
+fn a_reply_that_is_computed_reaches_a_client_that_reads_late() {
+    const SIZE: usize = 16 << 20;
+    let mut paris = Site::start("paris", "");
+    let mut client = paris.client();
+    client.call(&format!("SETRANGE job {} x", SIZE - 1));
+    let mut worker = send(&paris, "GETDEL job");
+    client.until("EXISTS job", |reply| reply == ":0");
+    let mut idle = paris.client();
+    idle.call("PING");
+    client.send(b"SHUTDOWN\r\n");
+    assert_eq!((client.rest(), idle.rest()), Default::default());
+    assert!(worker.reply().ends_with("x\""));
+    assert!(paris.child.wait().unwrap().success());
+}
+
+#[test]
+fn a_stop_reports_requests_that_it_cannot_drain() {
+    let (paris, mut tokyo, proxy) = far_apart();
+    let _worker = send(&tokyo, "BLPOP jobs 0");
+    until_waiting(&paris, 1);
+    proxy.cut();
+    assert_eq!(tokyo.stop(), Some(0));
+    tokyo.until_reported("the home has not answered 1 requests");
+}
