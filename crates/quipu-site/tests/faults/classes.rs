@@ -87,7 +87,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 29] = [
+pub(crate) const CLASSES: [Class; 30] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -132,6 +132,13 @@ pub(crate) const CLASSES: [Class; 29] = [
     Class {
         name: "homes that move while clocks differ",
         clients: Clients::Homes,
+        event: Event::Stop,
+        ..CALM
+    },
+    Class {
+        name: "clean stops and lost messages",
+        clients: Clients::Homes,
+        loses: true,
         event: Event::Stop,
         ..CALM
     },

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Log as _, Outcome, Place, Site, Task};
+use quipu_site::{Outcome, Place, Task};
 use quipu_store::{Command, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
@@ -21,9 +21,6 @@ const DRIFT: u64 = 5;
 /// Takes a lock, as some libraries do. Words end with spaces, so the script has none.
 const LOCK: &str =
     "if\tredis.call('EXISTS',KEYS[1])==0\tthen\treturn\tredis.call('SET',KEYS[1],ARGV[1],'PX',ARGV[2])\tend";
-
-/// Longest time that a stopping site needs to pass the home on, in milliseconds.
-const HANDOVER_MOST: u64 = 60_000;
 
 /// Releases a lock if it is still the client's.
 const RELEASE: &str = "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call('DEL',KEYS[1])\tend";
@@ -120,27 +117,20 @@ impl World {
         }
     }
 
-    /// Stops a site as its operator does: first it passes its homes on.
+    /// Stops a site as its operator does: first it drains its requests, and passes its homes on.
     pub(crate) fn stop_home(&mut self, at: usize) {
+        let (is_drained, killed) = (self.drain(at), self.handed.killed);
         let now = self.clocks(at);
         let heir = self.site(at).hand_over(now);
         self.commit(at);
-        let end = self.places[at].folder.log.end();
         if let Some(heir) = heir {
             self.tell(|| format!("s{at} passes the home to {heir}"));
-            let knows = |site: &Site| site.peer(heir).is_some_and(|peer| peer.known() >= end);
-            let limit = self.now + HANDOVER_MOST;
-            while !knows(self.site(at)) {
-                assert!(
-                    self.now < limit,
-                    "{heir} does not learn within {HANDOVER_MOST} ms that it is the home"
-                );
-                self.now += 10;
-                self.running().into_iter().for_each(|site| self.round(site));
-                while self.deliver() {}
-            }
         }
+        self.hand_log_over(at);
         self.stop(at);
+        if is_drained {
+            self.handed.killed = killed;
+        }
         self.tell(|| format!("s{at} stops"));
     }
 
@@ -255,7 +245,9 @@ impl World {
         }
         let Place::Home { key, .. } = place else { unreachable!("there is one home") };
         let words: Vec<_> = words.iter().map(|word| ByteBuf::from(word.to_vec())).collect();
-        let watched = watched.map(|key| vec![(ByteBuf::from(key), site.store.digest(key.as_bytes()))]);
+        // Zeros make the home compare versions, as for a large key.
+        let mut digest = |key: &str| if since % 2 == 0 { [0; 20] } else { site.watch_digest(key.as_bytes()) };
+        let watched = watched.map(|key| vec![(ByteBuf::from(key), digest(key))]);
         let task = Task { key: ByteBuf::from(key), commands: vec![words], watched, ..Task::default() };
         self.ask_home(at, call, task);
     }

@@ -19,6 +19,7 @@ mod once;
 #[expect(dead_code, reason = "the tests of folders need the rest")]
 mod simulated;
 mod stock;
+mod stops;
 mod world;
 
 use classes::{CLASSES, run};
@@ -89,6 +90,7 @@ mod class {
         expiry: "deadlines that pass while sites are apart",
         homes: "elements and locks that a home hands out",
         moves: "homes that move while clocks differ",
+        stops: "clean stops and lost messages",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
         stocks_and_backups: "stocks and restored old folders",

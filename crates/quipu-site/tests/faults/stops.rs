@@ -1,0 +1,40 @@
+//! Clean stops: a site that its operator stops loses no element, whether it is the home or not.
+
+use crate::world::World;
+
+/// Longest time that a stopping site needs to drain its requests, or to pass its changes on, in milliseconds.
+const MAX_DRAIN: u64 = 60_000;
+
+impl World {
+    /// Recalls the requests of a site that stops, and waits for their results. Returns false if a home is not linked.
+    pub(crate) fn drain(&mut self, at: usize) -> bool {
+        self.site(at).recall_requests();
+        self.tell(|| format!("s{at} recalls its requests"));
+        self.run_until("the requests are drained", |world| {
+            !world.site(at).undrained_requests().any(|is_linked| is_linked)
+        });
+        self.site(at).close_to_requests();
+        self.site(at).undrained_requests().next().is_none()
+    }
+
+    /// Waits until the linked sites have the log of a site that stops.
+    pub(crate) fn hand_log_over(&mut self, at: usize) {
+        let end = quipu_site::Log::end(&self.places[at].folder.log);
+        self.run_until("the linked sites have the log", |world| {
+            world.site(at).peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
+        });
+    }
+
+    fn run_until(&mut self, goal: &str, is_reached: impl Fn(&mut Self) -> bool) {
+        let limit = self.now + MAX_DRAIN;
+        while !is_reached(self) {
+            if self.now >= limit {
+                self.problem.get_or_insert(format!("a stop waits in vain until {goal}"));
+                return;
+            }
+            self.now += 20;
+            self.running().into_iter().for_each(|site| self.round(site));
+            while self.deliver() {}
+        }
+    }
+}
