@@ -180,12 +180,23 @@ impl Drop for Site {
 impl Site {
     /// Starts a server on a free port, and waits until it serves.
     pub(crate) fn start(root: &Path, data: &Path, name: &str, options: &[String]) -> Result<Self, String> {
+        Self::start_as(&root.join(QUIPU), data, name, options)
+    }
+
+    /// Does the same with another build.
+    pub(crate) fn start_as(
+        program: &Path,
+        data: &Path,
+        name: &str,
+        options: &[String],
+    ) -> Result<Self, String> {
         let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
         let port = free.map_err(|error| format!("no free port: {error}"))?.port();
-        let mut command = Command::new(root.join(QUIPU));
+        let mut command = Command::new(program);
         command.args(["serve", "--site", name, "--port", &port.to_string(), "--data"]).arg(data.join(name));
         command.args(options).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = command.spawn().map_err(|error| format!("cannot start {QUIPU}: {error}"))?;
+        let child =
+            command.spawn().map_err(|error| format!("cannot start {}: {error}", program.display()))?;
         let site = Self { command, child, port };
         site.wait()?;
         Ok(site)

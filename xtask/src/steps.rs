@@ -12,7 +12,7 @@ use crate::checksums::Inputs;
 use crate::command::{cargo, cores, run};
 use crate::tools::Plan;
 use crate::{
-    binaries, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, study, web,
+    binaries, determinism, end_to_end, lessons, lint, packages, proofs, readme, releases, soak, study, web,
 };
 
 /// The program that the step `build` makes.
@@ -67,7 +67,7 @@ const ALWAYS: [Step; 13] = [
 ];
 
 /// The additional steps of `--all`, for releases. Each takes minutes.
-const RELEASE: [Step; 12] = [
+const RELEASE: [Step; 13] = [
     step(
         "lessons",
         "Run every lesson of `quipu learn`; check figures, claims, site and skeletons",
@@ -89,6 +89,11 @@ const RELEASE: [Step; 12] = [
         packages::check_git,
     ),
     step("upgrade", "Upgrade a cluster of the latest release, one site at a time and under load", upgrade),
+    step(
+        "soak",
+        "Ten minutes of BullMQ and rate limiters on two sites, with flat memory, disk and CPU time",
+        soak::check,
+    ),
     step("laws", "1,000 random executions of each data type, and the long exhaustive searches", laws),
     step(
         "seeds",
