@@ -79,3 +79,26 @@ tests:
             exp_annotations:
               summary: paris rejects connections
               description: The number of clients exceeds --maxclients or the limit on open files.
+  - interval: 1m
+    input_series:
+      - series: quipu_disk_errors_total{instance="paris"}
+        values: 0 0 1
+      - series: quipu_output_limit_disconnections_total{instance="paris"}
+        values: 0 0 1
+      - series: quipu_clients_evicted_total{instance="tokyo"}
+        values: 4 4 4
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: QuipuDiskErrors
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The disk of paris reports errors
+              description: A write, an fsync or a snapshot has failed. The server's log has the error.
+      - eval_time: 2m
+        alertname: QuipuClientsDisconnected
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: paris disconnects clients that take too much memory
+              description: The server's log names them. See client-output-buffer-limit and maxmemory-clients.

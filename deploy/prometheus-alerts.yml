@@ -23,6 +23,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its write-ahead log cannot be written"
           description: The disk is full or failing. INFO persistence shows the error (log_problem).
+      - alert: QuipuDiskErrors
+        expr: increase(quipu_disk_errors_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} reports errors"
+          description: A write, an fsync or a snapshot has failed. The server's log has the error.
       - alert: QuipuSharedLogDown
         expr: quipu_shared_log_up == 0
         for: 1m
@@ -64,3 +70,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects connections"
           description: The number of clients exceeds --maxclients or the limit on open files.
+      - alert: QuipuClientsDisconnected
+        expr: increase(quipu_clients_evicted_total[5m]) > 0 or increase(quipu_output_limit_disconnections_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} disconnects clients that take too much memory"
+          description: The server's log names them. See client-output-buffer-limit and maxmemory-clients.
