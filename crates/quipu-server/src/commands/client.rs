@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use quipu_store::Output;
 
-use super::{NOT_INTEGER, SYNTAX, integer, is};
+use super::{NOT_INTEGER, SYNTAX, integer, is, wrong_subcommand};
 use crate::info;
 use crate::server::{Block, Client, Server};
 use crate::session::{After, Session, Silence};
@@ -75,7 +75,7 @@ pub(super) fn pause(server: &mut Server, session: &mut Session, arguments: &[&[u
         [_, mode] if is(mode, "all") => true,
         [_, mode] if is(mode, "write") => false,
         [_, _] => return session.out.error("ERR CLIENT PAUSE mode must be WRITE or ALL"),
-        _ => return session.out.error(&wrong_number("PAUSE")),
+        _ => return session.out.error(&wrong_subcommand("CLIENT", "PAUSE")),
     };
     match integer(arguments[0]).map(u64::try_from) {
         None => session.out.error("ERR timeout is not an integer or out of range"),
@@ -99,7 +99,7 @@ pub(super) fn unblock(server: &mut Server, session: &mut Session, arguments: &[&
         [_, reason] if is(reason, "timeout") => Block::TimedOut,
         [_, reason] if is(reason, "error") => Block::Failed,
         [_, _] => return session.out.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
-        _ => return session.out.error(&wrong_number("UNBLOCK")),
+        _ => return session.out.error(&wrong_subcommand("CLIENT", "UNBLOCK")),
     };
     let Some(id) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
     let client = u64::try_from(id).ok().and_then(|id| server.clients.get(&id));
@@ -109,10 +109,6 @@ pub(super) fn unblock(server: &mut Server, session: &mut Session, arguments: &[&
         client.unblocked.notify_one();
     }
     session.out.integer(waiting.is_some().into());
-}
-
-fn wrong_number(word: &str) -> String {
-    format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try CLIENT HELP.")
 }
 
 /// `CLIENT REPLY ON|OFF|SKIP`.

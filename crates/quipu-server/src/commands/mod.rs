@@ -424,6 +424,11 @@ fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }
 
+/// Returns the error of a subcommand with too many arguments.
+fn wrong_subcommand(command: &str, word: &str) -> String {
+    format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try {command} HELP.")
+}
+
 fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

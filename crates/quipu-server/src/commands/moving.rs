@@ -54,7 +54,20 @@ pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.out.error("ERR this server has no replicas");
 }
 
-pub(super) fn replconf(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
+/// `REPLCONF option value ...`, which `redis-cli --rdb` and replicas send before they ask for an RDB file.
+pub(super) fn replconf(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    let (options, []) = arguments.as_chunks::<2>() else { return session.out.error(super::SYNTAX) };
+    for [name, value] in options {
+        let is_port = is(name, "listening-port");
+        if is_port && super::integer(value).is_none() {
+            return session.out.error(super::NOT_INTEGER);
+        }
+        let others = ["ack", "capa", "getack", "ip-address", "rdb-only", "rdb-filter-only"];
+        if !is_port && !others.iter().any(|known| is(name, known)) {
+            let name = String::from_utf8_lossy(name);
+            return session.out.error(&format!("ERR Unrecognized REPLCONF option: {name}"));
+        }
+    }
     session.out.status("OK");
 }
 

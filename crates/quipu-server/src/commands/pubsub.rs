@@ -34,6 +34,9 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, arguments: &[&[u
 }
 
 pub(super) fn channels(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    if arguments.len() > 1 {
+        return session.out.error(&super::wrong_subcommand("PUBSUB", "CHANNELS"));
+    }
     let fits = |name: &[u8]| arguments.first().is_none_or(|pattern| quipu_store::fits(pattern, name));
     let names: Vec<_> = server.channels.names().filter(|(name, _)| fits(name)).collect();
     session.out.array(names.len());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_store::Output;
 
-use super::{Known, count, integer};
+use super::{Known, count, integer, wrong_subcommand};
 use crate::monitor::secrets_from;
 use crate::server::{Client, Server};
 use crate::session::Session;
@@ -84,6 +84,9 @@ fn shortened(words: &[&[u8]]) -> Vec<Vec<u8>> {
 }
 
 pub(super) fn get(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    if arguments.len() > 1 {
+        return session.out.error(&wrong_subcommand("SLOWLOG", "GET"));
+    }
     let wanted = arguments.first().map_or(Some(10), |wanted| integer(wanted)).filter(|wanted| *wanted >= -1);
     let Some(wanted) = wanted else {
         return session.out.error("ERR count should be greater than or equal to -1");

@@ -61,7 +61,7 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], string: &[u8]) -> Result<Range<
     };
     let total = i64::try_from(string.len() * 8 / width).unwrap_or(i64::MAX);
     let place = |at: i64| if at < 0 { (at + total).max(0) } else { at };
-    let (start, end) = (place(start).min(total), (place(end) + 1).min(total));
+    let (start, end) = (place(start).min(total), place(end).saturating_add(1).min(total));
     let bits = |at: i64| usize::try_from(at).unwrap_or(0) * width;
     Ok(bits(start)..bits(end).max(bits(start)))
 }
@@ -73,7 +73,7 @@ pub(super) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
     };
     let bits = match &arguments[1..] {
         [] => 0..8 * string.len(),
-        [start, end, unit @ ..] => {
+        [start, end, unit @ ..] if unit.len() <= 1 => {
             let ends = [integer(start)?, integer(end)?];
             if ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1] { 0..0 } else { range(ends, unit, &string)? }
         }

@@ -122,7 +122,7 @@ impl Store {
 }
 
 /// Parses a timeout in milliseconds.
-fn milliseconds(text: &[u8]) -> Result<u64> {
+pub(super) fn milliseconds(text: &[u8]) -> Result<u64> {
     let millis = integer(text).map_err(|_| Failure::new("ERR timeout is not an integer or out of range"))?;
     u64::try_from(millis).map_err(|_| Failure::new("ERR timeout is negative"))
 }

@@ -132,7 +132,7 @@ impl<'a> Query<'a> {
                     limit = (integer(rest[0])?, integer(rest[1])?);
                     rest = &rest[2..];
                 }
-                () if is(option, "rev") && form.is_none() => is_reversed = true,
+                () if is(option, "rev") && form.is_none() && !is_reversed => is_reversed = true,
                 () if is(option, "bylex") && form.is_none() && by == By::Rank => by = By::Name,
                 () if is(option, "byscore") && form.is_none() && by == By::Rank => by = By::Score,
                 () => return Err(Failure::SYNTAX),

@@ -79,6 +79,8 @@ pub(in crate::commands) fn xgroup(
     let least = |count: usize, name: &str| {
         if rest.len() < count { Err(Failure::wrong_number(&format!("xgroup|{name}"))) } else { Ok(()) }
     };
+    let exactly =
+        |count: usize, name: &str| least(if rest.len() == count { count } else { usize::MAX }, name);
     match () {
         () if is(name, "help") && rest.is_empty() => {
             let title = "XGROUP <subcommand> <key> <group>. Subcommands are:";
@@ -94,7 +96,7 @@ pub(in crate::commands) fn xgroup(
             set_place(store, rest, out)
         }
         () if is(name, "destroy") => {
-            least(2, "destroy")?;
+            exactly(2, "destroy")?;
             let stream = store.stream(rest[0])?.ok_or(NO_STREAM)?;
             let is_there = stream.group(rest[1]).is_some();
             if is_there {
@@ -104,7 +106,7 @@ pub(in crate::commands) fn xgroup(
             Ok(())
         }
         () if is(name, "createconsumer") => {
-            least(3, "createconsumer")?;
+            exactly(3, "createconsumer")?;
             let group = existing(store, rest)?;
             let (birth, is_new) = (group.birth, !group.has_consumer(rest[2]));
             if is_new {
@@ -114,7 +116,7 @@ pub(in crate::commands) fn xgroup(
             Ok(())
         }
         () if is(name, "delconsumer") => {
-            least(3, "delconsumer")?;
+            exactly(3, "delconsumer")?;
             let group = existing(store, rest)?;
             let pending = group.pending(Id::MIN).filter(|pending| pending.consumer == rest[2]).count();
             if group.has_consumer(rest[2]) {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{INVALID_ID, id, write_entries};
+use crate::commands::blocking::milliseconds;
 use crate::commands::{Arguments, Command, Failure, integer, is};
 use crate::databases::key_at;
 use crate::types::{Arrival, Id, Stream, StreamEntry};
@@ -36,6 +37,7 @@ impl<'a> Reading<'a> {
         loop {
             words = match words {
                 [option, time, rest @ ..] if is(option, "block") => {
+                    milliseconds(time)?;
                     reading.block = Some(time);
                     rest
                 }
