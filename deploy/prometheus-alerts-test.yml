@@ -6,6 +6,8 @@ tests:
     input_series:
       - { series: 'up{job="quipu", instance="paris"}', values: "1x30" }
       - { series: 'up{job="quipu", instance="tokyo"}', values: "1x10 0x20" }
+      - { series: 'quipu_home_up{instance="paris", site="tokyo"}', values: "1x10 0x20" }
+      - { series: 'quipu_home_missing{instance="paris"}', values: "1x5 0x25" }
       - { series: 'quipu_ready{instance="paris"}', values: "1x30" }
       - { series: 'quipu_log_writable{instance="paris"}', values: "1x20 0x10" }
       - { series: 'quipu_shared_log_up{instance="paris"}', values: "1x10 0x20" }
@@ -27,6 +29,22 @@ tests:
             exp_annotations:
               summary: tokyo does not answer
               description: Clients of this site must use another one. If it is the home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+      - { eval_time: 10m, alertname: QuipuHomeUnavailable }
+      - eval_time: 12m
+        alertname: QuipuHomeUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: paris, site: tokyo }
+            exp_annotations:
+              summary: The home tokyo is unavailable to paris
+              description: Locks, pops and scripts fail at this site. The line home_problem of INFO replication has the cause. If the home is lost, run quipu home SITE --force.
+      - eval_time: 2m
+        alertname: QuipuHomeMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: paris }
+            exp_annotations:
+              summary: The cluster of paris has no home
+              description: Every site grants locks and pops elements on its own. Run quipu home SITE with the name of a site.
+      - { eval_time: 8m, alertname: QuipuHomeMissing }
       - { eval_time: 30m, alertname: QuipuNotReady }
       - eval_time: 22m
         alertname: QuipuLogNotWritable

@@ -9,6 +9,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: Clients of this site must use another one. If it is the home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+      - alert: QuipuHomeUnavailable
+        expr: quipu_home_up == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The home {{ $labels.site }} is unavailable to {{ $labels.instance }}"
+          description: Locks, pops and scripts fail at this site. The line home_problem of INFO replication has the cause. If the home is lost, run quipu home SITE --force.
+      - alert: QuipuHomeMissing
+        expr: quipu_home_missing == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster of {{ $labels.instance }} has no home"
+          description: Every site grants locks and pops elements on its own. Run quipu home SITE with the name of a site.
       - alert: QuipuNotReady
         expr: quipu_ready == 0
         for: 10m

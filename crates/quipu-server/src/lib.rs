@@ -88,6 +88,7 @@ mod files;
 mod footprint;
 mod goal;
 mod hello;
+mod home_watch;
 mod homes;
 mod housekeeping;
 mod http;

@@ -89,6 +89,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     calls(server, &mut text);
     durations(server, &mut text);
     links(server, &mut text);
+    homes(server, &mut text);
     text
 }
 
@@ -133,6 +134,16 @@ fn links(server: &mut Server, text: &mut String) {
         head(text, "quipu_shared_log_lag_bytes", "gauge", "Bytes not yet appended to the shared log");
         let _ = writeln!(text, "quipu_shared_log_lag_bytes {lag}");
     }
+}
+
+/// Writes the state of the homes.
+fn homes(server: &Server, text: &mut String) {
+    head(text, "quipu_home_up", "gauge", "0 if a home is unreachable, catching up, or cannot write its log");
+    for (site, status) in server.home_statuses() {
+        let _ = writeln!(text, "quipu_home_up{{site=\"{}\"}} {}", escaped(site), u8::from(status == "up"));
+    }
+    head(text, "quipu_home_missing", "gauge", "1 if the cluster has several sites and no home");
+    let _ = writeln!(text, "quipu_home_missing {}", u8::from(server.lacks_home()));
 }
 
 /// Writes the number of calls of each command, and their time.

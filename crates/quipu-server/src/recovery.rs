@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::Opened;
-use quipu_site::folder::{self, Files, Found, OpenError, Repaired, Writer, open, read_name, write_name};
+use quipu_site::folder::{self, Found, Keeper, OpenError, Repaired, Writer, open, read_name, write_name};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::StartError;
@@ -34,6 +34,8 @@ pub(crate) struct Recovered {
     pub(crate) lock: File,
     /// True if the port for clients goes on answering scrapers on other machines.
     pub(crate) has_open_metrics: bool,
+    /// True if other sites may have changes of this one that the folder lacks.
+    pub(crate) is_behind: bool,
     /// Messages about the recovery, for the operator.
     pub(crate) notes: Vec<String>,
 }
@@ -51,10 +53,11 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
     let (site, former) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), life);
     let unreadable = |error| StartError::Folder { path: dir.to_path_buf(), error };
-    if has_lost_everything(&files).map_err(failed(dir))? {
+    if has_lost_manifest(&files).map_err(failed(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
-    let Found { mut content, tail, lacks_copy, mut notes } = open(&files, me, life).map_err(unreadable)?;
+    let Found { mut content, tail, lacks_copy, is_torn, mut notes } =
+        open(&files, me, life).map_err(unreadable)?;
     if lacks_copy && config.peers.is_empty() {
         return Err(StartError::LacksCopy(dir.to_path_buf()));
     }
@@ -64,6 +67,11 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
     if me.node.as_str() != site {
         notes.push(format!("{site} is a long name: lists of sites show it as {}", me.node));
     }
+    if is_torn {
+        // The writer removes the evidence.
+        let marked = folder::mark_behind(&files, true);
+        marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
+    }
     let copy = tail.copy;
     let mut writer = Writer::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
@@ -72,29 +80,39 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
         Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
         written => written.err(),
     };
-    match folder::identify(&files, content.store.folder(), config.has_moved) {
+    match identify(&writer, copy, content.store.folder(), config) {
         Ok(numbers) => content.store.set_folders(numbers),
         // Without a number the site adds to no stock.
         Err(error) if is_full(&error) => content.store.set_folders(Vec::new()),
         Err(error) => return Err(failed(dir)(error)),
     }
+    let is_behind =
+        is_torn || content.store.folder() == 0 || folder::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, copy, config.fsync, problem.as_ref());
     let log = FileLog::new(files, end, disk);
-    Ok(Recovered { folder: content, log, site, former, lock, has_open_metrics, notes })
+    Ok(Recovered { folder: content, log, site, former, lock, has_open_metrics, is_behind, notes })
 }
 
-/// Returns true if all content is gone together with the list that names it. A folder gets its number after the first file of its log.
-fn has_lost_everything(folder: &Folder) -> io::Result<bool> {
-    let names = folder.list()?;
-    let has = |begin| names.iter().any(|name| name.starts_with(begin));
-    Ok(has("identity") && !["folder", "log-", "copy-"].into_iter().any(has))
+/// Returns true if the list of files was deleted. Without it, a lost end of the log would not be noticed. A folder gets its number after
+/// the list.
+fn has_lost_manifest(folder: &Folder) -> io::Result<bool> {
+    Ok(folder.0.join("identity").exists() && !folder::has_manifest(folder)?)
+}
+
+/// Returns the numbers of a folder that was just opened. Before that, writes its first list of files.
+fn identify(writer: &Writer<Folder>, copy: Option<u64>, new: u64, config: &Config) -> io::Result<Vec<u64>> {
+    let files = writer.files();
+    if !folder::has_manifest(files)? {
+        Keeper::new(files.clone(), copy).note(writer.logs(), writer.synced())?;
+    }
+    folder::identify(files, new, config.has_moved)
 }
 
 /// Returns true if the release with format 4 has begun the folder. It writes a name, and no list of files.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
-    let is_earlier = has("site") && !has("folder");
+    let is_earlier = has("site") && !has("folder") && !has("identity");
     if is_earlier {
         // If the disk is full, the next start may not know it. The site can be read meanwhile.
         let _ = File::create(dir.join(OPEN_METRICS));

@@ -402,6 +402,7 @@ impl Server {
         }
         self.step(Input::Tick);
         self.commit();
+        self.watch_homes();
         self.free_frames();
     }
 

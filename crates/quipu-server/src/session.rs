@@ -147,7 +147,9 @@ impl Session {
             if server.has_new_room() {
                 return After::Retry;
             }
-            self.refuse(server, command, &problem);
+            if !self.move_unlogged(server, command, words, &problem) {
+                self.refuse(server, command, &problem);
+            }
         } else if server.acl.is_on
             && !command.is(commands::OPEN)
             && let Some(problem) = server.deny(&self.client, command, words, Occasion::Sent)

@@ -16,6 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
 use crate::eviction::Eviction;
+use crate::home_watch::HomeWatch;
 use crate::journal::Session;
 use crate::link::{EndedLink, Link};
 use crate::log::FileLog;
@@ -48,6 +49,7 @@ pub(crate) struct Shard {
     pub(crate) effects: Vec<Effect>,
     /// Problems of links, for the operator.
     pub(crate) reports: Reports,
+    pub(crate) home_watch: HomeWatch,
     pub(crate) eviction: Eviction,
     /// All keys that expired up to this time were reported.
     pub(crate) expired: u64,
@@ -100,6 +102,7 @@ impl Shard {
             session: Weak::new(),
             effects: Vec::new(),
             reports,
+            home_watch: HomeWatch::default(),
             eviction: Eviction::default(),
             expired: 0,
             is_current: false,

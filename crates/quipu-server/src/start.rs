@@ -3,13 +3,15 @@
 use std::num::NonZeroU64;
 use std::rc::Rc;
 
-use quipu_crdt::NodeName;
+use quipu_crdt::{NodeName, VersionVector};
+use quipu_site::folder::mark_behind;
 use quipu_site::{Settings, Site};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::LocalSet;
 
 use crate::commands::set_all;
 use crate::config::{Config, Former};
+use crate::files::Folder;
 use crate::recovery::{Recovered, recover, save_name};
 use crate::reports::Reports;
 use crate::server::Server;
@@ -39,13 +41,17 @@ pub(crate) fn held(config: &Config) -> Vec<u16> {
 /// Reads a range, or all keys, from its folder.
 pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> Result<Opened, StartError> {
     let folder = config.folder(range);
-    let Recovered { folder: mut content, log, site, former, lock, has_open_metrics, mut notes } =
+    let Recovered { folder: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
         recover(config, &folder, fastrand::u64(..))?;
     content.store.set_time(clock::wall());
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);
+    let is_new = content.store.version() == VersionVector::default();
     let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
-    if config.alone && machine.members().len() > 1 {
+    // Sites can have joined since the backup.
+    let is_copy = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
+    let leaves = config.alone && (is_copy || machine.members().len() > 1);
+    if leaves {
         machine.leave(fastrand::u64(1..));
     }
     let renamed = former.filter(|former| {
@@ -60,6 +66,13 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     if let Some(former) = &renamed {
         // It is not linked yet.
         let _ = machine.forget(former);
+    }
+    if is_new && !machine.is_loading() {
+        // The founder of a cluster lacks nothing.
+        mark_behind(&Folder(folder.clone()), false)
+            .map_err(|error| StartError::Data { path: folder.clone(), error })?;
+    } else if is_behind && !leaves {
+        machine.note_behind();
     }
     let (dials, addresses) = unbounded_channel();
     let shard = Shard::new(range, folder, lock, machine, log, reports, dials);

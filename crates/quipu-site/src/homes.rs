@@ -1,16 +1,19 @@
 //! Homes: the place at which a command runs, and moves of homes.
 
+mod readiness;
+#[cfg(test)]
+mod readiness_tests;
+
 use quipu_crdt::NodeName;
 use quipu_store::Command;
 
 use crate::Site;
+use crate::log::Log;
 use crate::peer::CLOCKS_MOST;
-use crate::requests::PATIENCE;
 use crate::site::Now;
 use crate::tasks::Task;
-
-/// Time after a start for which a home waits for links, in milliseconds.
-const LINKS: u64 = 2000;
+pub use readiness::HomeState;
+pub(crate) use readiness::Readiness;
 
 /// The place at which commands run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,24 +48,14 @@ impl Place {
 /// The error for commands that cannot run together.
 pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME lists them";
 
-/// The conditions under which this site decides as a home.
-#[derive(Default)]
-pub(crate) struct Readiness {
-    /// True once the site has what linked sites had at its start.
-    pub(crate) is_ready: bool,
-    /// The time of the first tick.
-    begun: Option<u64>,
-    /// True while the site's clock stands still, because that of the previous home was behind.
-    pub(crate) follows: bool,
-    /// The time at which the clock can catch up by a millisecond.
-    next_millisecond: u64,
-}
-
 impl Site {
     /// Returns true if some commands may have to run at another site, or later.
     #[inline]
     pub const fn is_guest(&self) -> bool {
-        (self.store.has_other_homes() || !self.readiness.is_ready || self.readiness.follows)
+        (self.store.has_other_homes()
+            || !self.readiness.is_ready
+            || self.readiness.follows
+            || self.store.is_forced())
             && !self.only_reads()
     }
 
@@ -116,10 +109,20 @@ impl Site {
         Some(heir)
     }
 
+    /// Returns true if the site can pass its homes on although its log cannot be written: it may send all its frames.
+    pub fn can_move_unlogged(&self, log: &impl Log) -> bool {
+        self.is_marked() && self.decides() && !self.has_unsynced_trade(log)
+    }
+
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
     /// and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, now: Now) {
         if self.is_loading() || self.only_reads() {
+            return;
+        }
+        self.recheck(now);
+        // An earlier life may have taken the home already, and passed it on.
+        if self.has_lost_changes() {
             return;
         }
         let me = self.name();
@@ -143,25 +146,6 @@ impl Site {
             self.store.set_lag(lag - 1);
             self.readiness.next_millisecond = now.steady + 2000;
         }
-    }
-
-    /// Lets the site decide as a home. After a start it first gets what linked members have, because the end of its own log may
-    /// be lost.
-    pub(crate) fn prepare_to_decide(&mut self, others: &[NodeName], now: Now) {
-        if self.readiness.is_ready {
-            return;
-        }
-        let since = *self.readiness.begun.get_or_insert(now.steady);
-        let mut linked = others.iter().filter_map(|name| self.peer(*name)).filter(|peer| peer.is_linked());
-        let (has_links, is_level) = (linked.clone().next().is_some(), linked.all(|peer| peer.time > 0));
-        let waited = now.steady - since;
-        self.readiness.is_ready =
-            others.is_empty() || is_level && (has_links || waited >= LINKS) || waited >= PATIENCE;
-    }
-
-    /// Returns true if the site can decide as a home.
-    pub(crate) const fn decides(&self) -> bool {
-        self.readiness.is_ready && !self.readiness.follows
     }
 
     /// Returns the home of a task, if there is one.

@@ -77,7 +77,7 @@ mod trade;
 mod values;
 mod waiting;
 
-pub use homes::{Place, SEVERAL};
+pub use homes::{HomeState, Place, SEVERAL};
 pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};
 pub use message::{Class, Hello, Message};

@@ -45,7 +45,7 @@ impl Site {
     pub(crate) fn settle(&mut self) {
         if self.settings.format >= HOMES {
             self.store.write_format(self.settings.format);
-            self.store.set_home(b"", self.name().as_str(), true);
+            self.store.set_home(b"", self.name().as_str(), false);
         }
     }
 
@@ -66,6 +66,7 @@ impl Site {
             self.call(&[b"HDEL", RESERVED, name.as_bytes()]);
         }
         self.found(number);
+        self.store.note_restored();
         // After damage to the earlier log, the site would be one of the old cluster again, and nobody would send what it lacks.
         self.copies.want();
     }

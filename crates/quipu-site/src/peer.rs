@@ -101,6 +101,11 @@ impl Peer {
         self.known
     }
 
+    /// Returns all changes that the site has reported.
+    pub(crate) const fn reported(&self) -> &VersionVector {
+        self.progress.version()
+    }
+
     /// Returns the wall clock at the site's latest report.
     pub const fn heard(&self) -> u64 {
         self.heard
@@ -415,6 +420,7 @@ impl Site {
     }
 
     fn hear(&mut self, name: NodeName, report: &Report, now: Now, out: &mut Vec<Effect>) {
+        self.note_report(name, report.life, &report.version);
         // Until all of the version is known here, a longer deadline that was set before this time may be missing.
         let is_level = self.store.knows(&report.version);
         let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));

@@ -228,7 +228,7 @@ impl Site {
 
     /// Returns true if results wait until the log has them.
     pub fn has_unwritten_results(&self, log: &impl Log) -> bool {
-        self.requests.decided > 0 && self.requests.decided > log.durable()
+        self.requests.decided > 0 && self.requests.decided > log.durable() && !self.is_marked()
     }
 
     /// Returns true if frames were not sent because of that, since the last call.

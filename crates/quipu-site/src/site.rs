@@ -239,7 +239,7 @@ impl Site {
         if !site.is_loading() {
             site.introduce();
         }
-        site.readiness.is_ready = site.others().is_empty();
+        site.begin_readiness();
         site.readiness.follows = site.store.restore_lag();
         site
     }

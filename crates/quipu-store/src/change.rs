@@ -111,6 +111,9 @@ pub(crate) enum Change<'a> {
     Result { life: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
     /// Changes one bit of a string. Since format 5.
     Bit { key: &'a Bytes, at: u32, digit: Digit },
+    /// Begins a series of fencing tokens: the change `from` of the author, `life`, has this token, and each later one the next. Since
+    /// format 6.
+    Series { life: ReplicaId, from: u64, token: u64 },
 }
 
 /// The value that a patch changes.
@@ -186,7 +189,9 @@ impl<'a> Target<'a> {
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(
+        if matches!(self, Self::Series { .. }) {
+            6
+        } else if matches!(
             self,
             Self::Part { .. }
                 | Self::Patch { .. }
@@ -269,7 +274,7 @@ impl Change<'_> {
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],
-            Self::Home { .. } | Self::Result { .. } => RESERVED,
+            Self::Home { .. } | Self::Result { .. } | Self::Series { .. } => RESERVED,
         }
     }
 }

@@ -73,7 +73,8 @@ impl Store {
         let (removed, recent) = self.recent.parts();
         let recent: Vec<&Bytes> = recent.map(|frame| Bytes::new(&frame.bytes)).collect();
         let more = (self.lives.times(), Flushes { removed: removed.to_vec(), recent }, &self.decisions);
-        postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded")
+        let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
+        self.decisions.extend_head(head, self.format)
     }
 
     /// Returns a piece of a copy: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next piece
@@ -119,11 +120,12 @@ impl Store {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<Head>(head).map_err(|_| damaged)?;
-        let (times, Flushes { removed, recent }, decisions) = if format < TIMED {
+        let ((times, Flushes { removed, recent }, mut decisions), rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::from_bytes::<(Times, Flushes<'_>, Decisions)>(rest).map_err(|_| damaged)?
+            postcard::take_from_bytes::<(Times, Flushes<'_>, Decisions)>(rest).map_err(|_| damaged)?
         };
+        decisions.read_head(rest, format).ok_or(damaged)?;
         let mut store = Self::new(me, seed);
         store.lives = Lives::restored(head.lives, times).ok_or(damaged)?;
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
@@ -171,8 +173,6 @@ impl Store {
 
     /// Returns true if the store knows all changes of `version`.
     pub fn knows(&self, version: &VersionVector) -> bool {
-        version
-            .iter()
-            .all(|(id, number)| self.lives.find(id).is_some_and(|life| self.lives.known(life) >= number))
+        version.iter().all(|change| self.knows_change(change))
     }
 }

@@ -110,4 +110,4 @@ pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub use remains::Remains;
 pub use script::{Caller, Hash, Script};
-pub use store::{Home, Order, Policy, Receipt, Stale, Store};
+pub use store::{Forced, Home, Order, Policy, Receipt, Stale, Store};

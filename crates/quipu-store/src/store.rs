@@ -40,8 +40,8 @@ use eviction::Eviction;
 pub use eviction::{Order, Policy};
 use expiry::Examined;
 pub(crate) use flush::Recent;
-pub(crate) use homes::Decisions;
-pub use homes::Home;
+pub(crate) use homes::{Decisions, REMOVALS};
+pub use homes::{Forced, Home};
 use sums::borrowed;
 pub use watched::Stale;
 pub(crate) use watched::{Watched, note_watched};
@@ -267,8 +267,8 @@ impl Store {
         let Parsed { header, changes, mut steps } = frame;
         let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
         for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
-            let is_done =
-                is_again && change.key() == RESERVED || self.decisions.note(change, self.lives.id(self.me));
+            let is_done = is_again && change.key() == RESERVED
+                || self.decisions.note(change, header.version, self.lives.id(self.me));
             if *change == Change::Flush {
                 self.flush_seen(life, number, seen);
             } else if !is_done {

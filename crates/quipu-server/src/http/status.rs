@@ -18,6 +18,9 @@ use crate::metrics;
 #[derive(Serialize, JsonSchema)]
 pub(super) struct State {
     status: &'static str,
+    /// Problems that do not affect local reads and writes, such as an unreachable home.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// The metrics as Prometheus reads them.
@@ -47,13 +50,16 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
 
 async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
     call.desk.ask(|_| ()).await;
-    Ok(Json(State { status: "alive" }))
+    Ok(Json(State { status: "alive", warnings: Vec::new() }))
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
     match call.desk.ask(|server| server.refusal(!server.site.only_reads(), false)).await {
         Some(error) => Err(Problem::of_reply(&error)),
-        None => Ok(Json(State { status: "ready" })),
+        None => Ok(Json(State {
+            status: "ready",
+            warnings: call.desk.ask(|server| server.home_problems()).await,
+        })),
     }
 }
 

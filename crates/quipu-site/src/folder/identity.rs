@@ -6,7 +6,7 @@
 
 use std::io;
 
-use super::{File, Files, read_from, replace_with};
+use super::{File, Files, mark_behind, read_from, replace_with};
 
 /// The name of the file.
 pub(super) const NAME: &str = "identity";
@@ -20,8 +20,8 @@ struct Identity {
     former: Vec<u64>,
 }
 
-/// Returns the numbers whose parts of stocks the site may sell. A folder without a number gets the number `new`. If it `has_moved`, it
-/// takes over the numbers of the folders that it is a copy of, because they are not used any more.
+/// Returns the numbers whose parts of stocks the site may sell. A folder without a number gets the number `new`, and is
+/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the folders that it is a copy of, because they are not used any more.
 ///
 /// # Errors
 /// An error of the disk.
@@ -38,6 +38,7 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
     }
     let has_number = !known.own.is_empty();
     if !has_number {
+        mark_behind(files, true)?;
         known.own.push(new);
     }
     // Each start makes a new file, so that an older one from a backup is recognized.

@@ -89,10 +89,13 @@ impl<F: Files> Keeper<F> {
         let listing = Listing { logs: logs.to_vec(), synced, ..self.listing };
         let written = listing.write(&self.files);
         let mut replaced = self.files.list()?;
-        replaced.retain(|name| listing.is_replaced(name));
-        if written.is_err() && !replaced.is_empty() {
+        let has_list = replaced.iter().any(|name| name == Listing::NAME);
+        replaced.retain(|name| listing.is_replaced(name) || written.is_ok() && name == Listing::OUTDATED);
+        if written.is_err() && has_list && !replaced.is_empty() {
             // Deleting files must be possible if the disk is full, and an old list would miss them.
-            self.files.remove(Listing::NAME)?;
+            self.files
+                .rename(Listing::NAME, Listing::OUTDATED)
+                .or_else(|_| self.files.remove(Listing::NAME))?;
             self.files.sync()?;
         }
         replaced.iter().try_for_each(|name| self.files.remove(name))?;

@@ -28,6 +28,14 @@ pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }
 
+/// Returns true if the folder has the file that says what must be there, or has put it aside on a full disk.
+///
+/// # Errors
+/// An error of the disk.
+pub fn has_manifest(files: &impl Files) -> io::Result<bool> {
+    Ok(files.list()?.iter().any(|name| name == Listing::NAME || name == Listing::OUTDATED))
+}
+
 /// Returns the position in the name of a file of this kind.
 fn position(name: &str, kind: &str) -> Option<u64> {
     name.strip_prefix(kind)?.strip_prefix('-')?.parse().ok()
@@ -36,6 +44,9 @@ fn position(name: &str, kind: &str) -> Option<u64> {
 impl Listing {
     /// The name of the file that says what must be there.
     pub(super) const NAME: &str = "folder";
+
+    /// Its name while a full disk refuses a new one.
+    pub(super) const OUTDATED: &str = "folder-outdated";
 
     /// Reads what must be there. Returns the default if no file says it, as in folders of format 4.
     pub(super) fn read(files: &impl Files) -> io::Result<Self> {

@@ -17,6 +17,7 @@
 //!   like one that was written less.
 
 mod backup;
+mod behind;
 mod identity;
 mod keeper;
 mod listing;
@@ -28,9 +29,10 @@ mod writer;
 use std::io;
 
 pub use backup::backup;
+pub use behind::{is_behind, mark_behind};
 pub use identity::identify;
 pub use keeper::Keeper;
-pub use listing::file_name;
+pub use listing::{file_name, has_manifest};
 pub use open::{Found, OpenError, open, read_name, read_record, write_name};
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};

@@ -18,6 +18,8 @@ pub struct Found {
     pub tail: Tail,
     /// The log builds on content that was lost before a [repair](super::repair). Another site must send it.
     pub lacks_copy: bool,
+    /// The log ends with an incomplete write. Other sites may have what followed.
+    pub is_torn: bool,
     /// Messages for the operator.
     pub notes: Vec<String>,
 }
@@ -69,7 +71,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
     let tail = Tail { logs: found.logs, copy: found.copy, ..Tail::default() };
     let content = Opened { store, waiting: Waiting::default(), copied };
     let lacks_copy = must.lacks_copy && found.copy.is_none();
-    let mut found = Found { content, tail, lacks_copy, notes: Vec::new() };
+    let mut found = Found { content, tail, lacks_copy, is_torn: false, notes: Vec::new() };
     found.read_log(files, must.synced.max(copied))?;
     Ok(found)
 }
@@ -112,7 +114,8 @@ impl Found {
 
     /// Keeps what may not be on disk yet, for the writer. Nothing after an incomplete write was confirmed as durable.
     fn keep_unsynced(&mut self, bytes: &[u8], base: u64, good: usize, synced: u64) {
-        if good < bytes.len() {
+        self.is_torn = good < bytes.len();
+        if self.is_torn {
             let rest = bytes.len() - good;
             self.notes.push(format!("removed an incomplete write of {rest} bytes from the write-ahead log"));
         }

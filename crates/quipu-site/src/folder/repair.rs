@@ -22,6 +22,8 @@ pub struct Repaired {
     pub lost: Vec<Lost>,
     /// True if the content before the log is lost, because the copy is missing or damaged.
     pub lacks_copy: bool,
+    /// True if the list of files is missing or damaged, so that a lost end of the log cannot be noticed.
+    pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that goes on alone.
     pub keys: BTreeSet<Vec<u8>>,
 }
@@ -57,6 +59,7 @@ pub fn repair<F: Files>(
     let found = Listing::found(from).map_err(failed)?;
     let must = Listing::read(from).unwrap_or_default();
     let mut repair = Repair { from, must: &must, done: Repaired::default() };
+    repair.done.lacks_manifest = must == Listing::default();
     let missing = must.logs.iter().filter(|log| found.logs.binary_search(log).is_err());
     let missing = missing.map(|log| Lost { file: file_name("log", *log), from: 0, until: 0 });
     repair.done.lost.extend(missing);

@@ -10,7 +10,7 @@ mod simulated;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::folder::{
-    File as _, Files as _, Keeper, Sync, Writer, append_record, file_name, identify, open,
+    File as _, Files as _, Keeper, Sync, Writer, append_record, file_name, has_manifest, identify, open,
 };
 use quipu_store::{Cursor, Replies, Reply, Store};
 use simulated::{Disk, Open};
@@ -245,4 +245,23 @@ fn a_copied_folder_has_another_number() {
     // The copy takes the place of the original.
     assert_eq!(number(&copy, 6, true), [4, 1]);
     assert_eq!(number(&copy, 7, false), [4, 1]);
+}
+
+#[test]
+fn a_full_disk_does_not_look_like_a_deleted_manifest() {
+    let (disk, mut rng) = (Disk::new(1), fastrand::Rng::with_seed(1));
+    let mut process = Process::start(&disk, 1).unwrap();
+    while process.writer.logs().len() < 3 {
+        process.commit(&mut rng);
+        process.writer.write().and_then(|()| process.writer.sync()).unwrap();
+    }
+    let (logs, synced) = (process.writer.logs(), process.writer.synced());
+    process.keeper.note(logs, synced).unwrap();
+    disk.set_room(0);
+    assert!(process.keeper.note(&logs[1..], synced).is_err());
+    assert!(disk.open("folder").is_err() && has_manifest(&disk).unwrap());
+    disk.set_room(usize::MAX);
+    process.keeper.note(&logs[1..], synced).unwrap();
+    disk.remove("folder").unwrap();
+    assert!(!has_manifest(&disk).unwrap());
 }

@@ -87,7 +87,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 30] = [
+pub(crate) const CLASSES: [Class; 31] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -140,6 +140,13 @@ pub(crate) const CLASSES: [Class; 30] = [
         clients: Clients::Homes,
         loses: true,
         event: Event::Stop,
+        ..CALM
+    },
+    Class {
+        name: "homes and restored old folders",
+        clients: Clients::Homes,
+        kills: true,
+        event: Event::Backup,
         ..CALM
     },
     Class { name: "stocks, partitions and killed processes", loses: true, event: Event::Cut, ..STOCKS },
@@ -301,6 +308,7 @@ impl World {
                     self.lose_folder(site, folder);
                 }
             }
+            Event::Backup if self.class.clients == Clients::Homes => self.restore_home(site),
             Event::Backup => self.restore(site),
             Event::Twin if self.places.len() < 5 => self.copy_folder(site),
             Event::Forget => self.leave_or_return(),
@@ -392,7 +400,7 @@ impl World {
     }
 
     /// Makes a backup of a folder, or replaces the folder with its backup.
-    fn restore(&mut self, site: usize) {
+    pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
         let Some(backup) = self.places[site].backup.take() else {
             self.places[site].backup = Some(self.places[site].folder.copy());

@@ -2,7 +2,8 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::folder::{
-    Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, open, record, records,
+    Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, is_behind, mark_behind,
+    open, record, records,
 };
 use quipu_site::{CopyStep, Entry, Log, Opened};
 use quipu_store::Frame;
@@ -73,6 +74,14 @@ impl Folder {
         self.sync();
         self.log.read_frames(&self.disk);
         Ok(found.content)
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        is_behind(&self.disk).expect("names can be listed")
+    }
+
+    pub(crate) fn note_caught_up(&self) {
+        mark_behind(&self.disk, false).expect("a file can be removed");
     }
 
     /// Writes and syncs the log, however often that fails.

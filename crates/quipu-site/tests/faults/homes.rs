@@ -40,6 +40,8 @@ pub(crate) struct Handed {
     /// The holders of the lock, each with its site and the time until which it relies on the lock.
     holders: BTreeMap<usize, (usize, u64)>,
     clients: usize,
+    /// The fencing tokens of the holders, each with the time at which it was received.
+    pub(crate) fences: Vec<(u64, i64)>,
     /// The number of calls whose site was killed, so that an element can be lost.
     killed: usize,
 }
@@ -370,6 +372,7 @@ impl World {
                     self.problem.get_or_insert(format!("{other} and {client} hold the lock"));
                 }
                 self.handed.holders.insert(client, (at, until));
+                self.check_token(at, client, call.since);
             }
             _ => {}
         }
@@ -400,7 +403,7 @@ impl World {
         (all, lists)
     }
 
-    fn pass(&mut self, millis: u64) {
+    pub(crate) fn pass(&mut self, millis: u64) {
         self.now += millis;
         self.running().into_iter().for_each(|at| self.round(at));
         while self.deliver() {}

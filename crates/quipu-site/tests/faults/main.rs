@@ -15,6 +15,7 @@ mod journal;
 mod misdeeds;
 mod network;
 mod once;
+mod restores;
 #[path = "../disk/simulated.rs"]
 #[expect(dead_code, reason = "the tests of folders need the rest")]
 mod simulated;
@@ -91,6 +92,7 @@ mod class {
         homes: "elements and locks that a home hands out",
         moves: "homes that move while clocks differ",
         stops: "clean stops and lost messages",
+        homes_and_backups: "homes and restored old folders",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
         stocks_and_backups: "stocks and restored old folders",

@@ -198,7 +198,10 @@ impl World {
             piece: PIECE,
             format: self.places[at].format,
         };
-        let site = Site::open(opened, settings, life);
+        let mut site = Site::open(opened, settings, life);
+        if self.places[at].folder.is_behind() {
+            site.note_behind();
+        }
         self.tell(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
         self.places[at].site = Some(site);
         self.commit(at);
@@ -383,6 +386,9 @@ impl World {
         self.site(at).store.set_time(wall);
         self.step(at, Input::Tick);
         self.commit_expired(at);
+        if !self.site(at).is_behind() {
+            self.places[at].folder.note_caught_up();
+        }
         if self.misdeed == Some(Misdeed::DropsLog) {
             let folder = &mut self.places[at].folder;
             let covered = folder.copied();

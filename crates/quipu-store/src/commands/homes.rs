@@ -3,14 +3,17 @@
 use super::{Arguments, Failure, RESERVED, is};
 use crate::databases::key_at;
 use crate::frame::HOMES;
+use crate::store::REMOVALS;
 use crate::{Output, Store};
+
+const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 
 /// Returns true if this call moves a home with its consent.
 pub(super) fn moves(_: &Store, arguments: Arguments<'_>) -> bool {
     arguments.len() == 2
 }
 
-/// `QUIPU.HOME [prefix site|NONE [FORCE]]`: lists the homes, or moves one. The prefix `*` stands for all keys without another
+/// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE]]`: lists the homes, or moves or removes one. The prefix `*` stands for all keys without another
 /// one.
 pub(super) fn home(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     let (prefix, site, forced) = match arguments {
@@ -22,18 +25,42 @@ pub(super) fn home(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
         _ => return Err(Failure::wrong_number("quipu.home")),
     };
-    let prefix = key_at(prefix);
+    let prefix = Some(key_at(prefix)).filter(|prefix| *prefix != b"*").unwrap_or_default();
     if store.format() < HOMES {
         return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no homes"));
     }
+    // A site can have this name.
+    if is(site, "remove") && member(store, site).is_err() {
+        remove(store, prefix, forced)?;
+        out.status("OK");
+        return Ok(());
+    }
     let site = if is(site, "none") { "" } else { member(store, site)? };
     if !(forced || site.is_empty() || store.is_present(site)) {
+        return Err(Failure::new(NOT_LINKED));
+    }
+    store.set_home(prefix, site, forced);
+    out.status("OK");
+    Ok(())
+}
+
+fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result<(), Failure> {
+    if prefix.is_empty() {
+        return Err(Failure::new("ERR the home of * cannot be removed: NONE lets every site decide"));
+    }
+    if !store.homes().contains_key(prefix) {
+        return Err(Failure::new("ERR this prefix has no home of its own: QUIPU.HOME lists them"));
+    }
+    if store.format() < REMOVALS {
         return Err(Failure::new(
-            "ERR this site is not linked to the home: add FORCE if decisions may be repeated",
+            "ERR some sites of the cluster run an older Quipu, which cannot remove a home",
         ));
     }
-    store.set_home(if prefix == b"*" { b"" } else { prefix }, site, forced);
-    out.status("OK");
+    let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
+    if !forced && store.home_above(prefix).is_some_and(|home| is_away(&home.site)) {
+        return Err(Failure::new(NOT_LINKED));
+    }
+    store.remove_home(prefix, forced);
     Ok(())
 }
 
@@ -69,7 +96,9 @@ fn list(store: &Store, out: &mut dyn Output) {
 fn member<'a>(store: &mut Store, site: &'a [u8]) -> Result<&'a str, Failure> {
     let mut replies = crate::Replies::default();
     store.execute(&[b"HEXISTS", RESERVED, site], &mut replies);
-    let is_member = !site.is_empty() && replies.take() == [crate::Reply::Integer(1)];
+    // Fields that begin with a zero byte are not sites.
+    let is_member =
+        site.first().is_some_and(|byte| *byte != 0) && replies.take() == [crate::Reply::Integer(1)];
     let name = std::str::from_utf8(site).ok().filter(|_| is_member);
     name.ok_or(Failure::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
 }

@@ -9,7 +9,7 @@ const USAGE: &[(&str, &[&str])] = &[
     ("quipu.fence", &["key"]),
     ("quipu.forget", &["site"]),
     ("quipu.from", &["source [position [AFTER previous]]"]),
-    ("quipu.home", &["[prefix site|NONE [FORCE]]"]),
+    ("quipu.home", &["[prefix site|NONE|REMOVE [FORCE]]"]),
     ("quipu.incrby", &["key n ID id"]),
     ("quipu.read-after", &["token milliseconds"]),
     ("quipu.stock", &["ADD key n", "TAKE key n [ID id]", "GIVE key n site", "SHOW key"]),

@@ -3,6 +3,8 @@
 //! The result of another site's request is a change in the home's frames. It arrives there after everything that the home
 //! knew, so no client reads older data than its reply.
 
+mod fences;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
@@ -11,15 +13,18 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use crate::change::Change;
-use crate::content::Content;
 use crate::databases::key_at;
 use crate::value::CLOCK_BITS;
+use fences::{Doubt, Fences, SERIES};
 
 /// Most moves that the order of claims can tell apart.
 const EPOCHS: u64 = (1 << 13) - 1;
 
-/// The bits of a [fence](Store::fence) below the epoch. The reply is a signed integer.
-const POSITION_BITS: u32 = 50;
+/// The name of the site in a change that removes the home of a prefix. No site can have it.
+const REMOVED: &str = "\0";
+
+/// The first format in which the home of a prefix can be removed.
+pub(crate) const REMOVALS: u8 = 6;
 
 /// The site that decides about the keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,11 +44,23 @@ pub struct Home {
 
 /// The homes, and the results of requests to them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Decisions {
     /// The homes by prefix.
     homes: BTreeMap<Vec<u8>, Home>,
     /// The results by the life that asked.
     results: BTreeMap<ReplicaId, Results>,
+    /// The removals of homes by prefix. They win over concurrent moves with a lower epoch.
+    #[serde(skip)]
+    removed: BTreeMap<Vec<u8>, Home>,
+    #[serde(skip)]
+    fences: Fences,
+    /// The latest move by force to this site, until the host takes it.
+    #[serde(skip)]
+    forced: Option<Forced>,
+    /// True if this site is a home.
+    #[serde(skip)]
+    has_own: bool,
     /// New results of this life's requests.
     #[serde(skip)]
     new: Vec<(u64, Vec<u8>)>,
@@ -59,6 +76,15 @@ pub(crate) struct Decisions {
     /// The other sites that are linked.
     #[serde(skip)]
     pub(super) linked: BTreeSet<String>,
+}
+
+/// The site at which an operator has forced a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Forced {
+    /// Another site.
+    Elsewhere,
+    /// This site.
+    Here,
 }
 
 /// The results of one life's requests.
@@ -94,15 +120,16 @@ impl Results {
 }
 
 impl Decisions {
-    /// Notes a change of homes or a result. Returns false for any other change.
-    pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId) -> bool {
+    /// Notes a change of homes, a series or a result, which was written in `format`. Returns false for any other change.
+    pub(super) fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
-            Change::Home { prefix, home } => {
-                let known = self.homes.entry(prefix.to_vec()).or_default();
-                if *home > *known {
-                    known.clone_from(home);
+            Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
+            Change::Series { life, from, token } => {
+                self.fences.add(*life, *from, *token);
+                // A site that was replaced by force has gone on deciding.
+                if *life != me && !self.homes.values().any(|home| home.site == life.node.as_str()) {
+                    self.fences.doubt(Doubt::LostTail);
                 }
-                self.find_others(me);
             }
             Change::Result { life, number, before, reply } => {
                 // Requests of earlier lives are never repeated.
@@ -117,10 +144,60 @@ impl Decisions {
         true
     }
 
+    fn note_home(&mut self, prefix: &[u8], home: &Home, format: u8, me: ReplicaId) {
+        if format < SERIES {
+            self.fences.old_epoch = self.fences.old_epoch.max(home.epoch);
+        }
+        self.fences.doubt(if home.from.is_empty() { Doubt::LostSeries } else { Doubt::Moved });
+        if self.homes.get(prefix).or_else(|| self.removed.get(prefix)) >= Some(home) {
+            return;
+        }
+        let (old, new) = match &*home.site {
+            REMOVED => (&mut self.homes, &mut self.removed),
+            _ => (&mut self.removed, &mut self.homes),
+        };
+        old.remove(prefix);
+        new.insert(prefix.to_vec(), home.clone());
+        self.find_others(me);
+        if home.from.is_empty() && self.is_home_of(prefix, me) {
+            self.forced = self.forced.max(Some(Forced::Elsewhere));
+        }
+    }
+
+    fn home_of(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
+        // Of the prefixes of one key, the longest is the last in order.
+        let mut homes = self.homes.iter();
+        homes.rfind(|(prefix, _)| key.starts_with(prefix)).map(|(prefix, home)| (&prefix[..], home))
+    }
+
+    fn is_home_of(&self, key: &[u8], me: ReplicaId) -> bool {
+        self.home_of(key).is_some_and(|(_, home)| home.site == me.node.as_str())
+    }
+
+    /// Appends what format 6 has added to the head of a copy.
+    pub(crate) fn extend_head(&self, head: Vec<u8>, format: u8) -> Vec<u8> {
+        if format < SERIES {
+            return head;
+        }
+        postcard::to_extend(&(&self.removed, &self.fences), head)
+            .expect("a head has no part that cannot be encoded")
+    }
+
+    /// Reads that part of a head. Returns the rest, or `None` if the bytes are damaged.
+    pub(crate) fn read_head<'a>(&mut self, mut bytes: &'a [u8], format: u8) -> Option<&'a [u8]> {
+        if format < SERIES {
+            self.fences.old_epoch = self.homes.values().map(|home| home.epoch).max().unwrap_or(0);
+        } else {
+            ((self.removed, self.fences), bytes) = postcard::take_from_bytes(bytes).ok()?;
+        }
+        Some(bytes)
+    }
+
     /// Finds out whether another site than that of `me` is a home.
     pub(crate) fn find_others(&mut self, me: ReplicaId) {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.homes.values().any(is_other);
+        self.has_own = self.homes.values().any(|home| home.site == me.node.as_str());
         self.has_prefixes = self.homes.keys().any(|prefix| !prefix.is_empty());
     }
 }
@@ -147,6 +224,27 @@ impl Store {
         self.decisions.has_others
     }
 
+    /// Returns true if this site is a home.
+    pub const fn is_home(&self) -> bool {
+        self.decisions.has_own
+    }
+
+    /// Returns true if this site has become a home by force, until [`Store::take_forced`].
+    #[inline]
+    pub const fn is_forced(&self) -> bool {
+        self.decisions.forced.is_some()
+    }
+
+    /// Returns the origin of the moves by force to this site since the last call, if there were any.
+    pub const fn take_forced(&mut self) -> Option<Forced> {
+        self.decisions.forced.take()
+    }
+
+    /// Returns true if the store knows a change.
+    pub fn knows_change(&self, (life, number): (ReplicaId, u64)) -> bool {
+        self.lives.find(life).is_some_and(|life| self.lives.known(life) >= number)
+    }
+
     /// Returns true if some keys have a home of their own. It runs all commands on them.
     #[inline]
     pub const fn has_prefixes(&self) -> bool {
@@ -155,10 +253,7 @@ impl Store {
 
     /// Returns the home of a key and its prefix: the longest one that fits. Prefixes hold for all databases.
     pub fn home_of(&self, name: &[u8]) -> Option<(&[u8], &Home)> {
-        let key = key_at(name);
-        // Of the prefixes of one key, the longest is the last in order.
-        let mut homes = self.decisions.homes.iter();
-        homes.rfind(|(prefix, _)| key.starts_with(prefix)).map(|(prefix, home)| (&prefix[..], home))
+        self.decisions.home_of(key_at(name))
     }
 
     /// Makes a site the home of all keys with a prefix, or lets every site decide if the name is empty. If this site is the
@@ -168,14 +263,28 @@ impl Store {
         self.move_home(prefix, site, from, self.now);
     }
 
+    /// Removes the home of a prefix, under the same conditions. The home of the next shorter prefix takes its keys.
+    pub(crate) fn remove_home(&mut self, prefix: &[u8], forced: bool) {
+        self.set_home(prefix, REMOVED, forced);
+    }
+
+    /// Returns the home that takes the keys with a prefix if the home of this prefix is removed.
+    pub(crate) fn home_above(&self, prefix: &[u8]) -> Option<&Home> {
+        self.decisions.home_of(prefix.split_last()?.1).map(|(_, home)| home)
+    }
+
     /// Passes a home on from this site, which may still wait for the `time` of the home's clock.
     pub fn pass_home(&mut self, prefix: &[u8], site: &str, time: u64) {
         self.move_home(prefix, site, self.id().node.to_string(), time);
     }
 
     fn move_home(&mut self, prefix: &[u8], site: &str, from: String, time: u64) {
+        let is_forced = from.is_empty();
         let home = Home { epoch: self.epoch() + 1, site: site.to_owned(), from, time, lag: self.lag };
         self.decide(&Change::Home { prefix: Bytes::new(prefix), home });
+        if is_forced && self.decisions.is_home_of(prefix, self.id()) {
+            self.decisions.forced = Some(Forced::Here);
+        }
     }
 
     /// Returns the prefix of a home that another site has moved here and this one has not confirmed, and that site's clock.
@@ -183,8 +292,15 @@ impl Store {
         let me = self.id().node;
         let is_new =
             |home: &Home| home.site == me.as_str() && home.from != home.site && !home.from.is_empty();
-        let (prefix, home) = self.decisions.homes.iter().find(|(_, home)| is_new(home))?;
-        Some((prefix.clone(), home.time))
+        if let Some((prefix, home)) = self.decisions.homes.iter().find(|(_, home)| is_new(home)) {
+            return Some((prefix.clone(), home.time));
+        }
+        // A removal hands keys over to the home of a shorter prefix, which confirms it with a higher epoch.
+        self.decisions.removed.iter().find_map(|(prefix, removal)| {
+            let (shorter, home) = self.decisions.home_of(prefix)?;
+            let is_new = removal.epoch >= home.epoch && !removal.from.is_empty() && removal.from != home.site;
+            (is_new && home.site == me.as_str()).then(|| (shorter.to_vec(), removal.time))
+        })
     }
 
     /// Lets the clock of a home go behind the host's as before its restart. Returns true if it does.
@@ -198,7 +314,8 @@ impl Store {
 
     /// Returns the number of moves of homes.
     pub fn epoch(&self) -> u64 {
-        self.decisions.homes.values().map(|home| home.epoch).max().unwrap_or(0)
+        let Decisions { homes, removed, .. } = &self.decisions;
+        homes.values().chain(removed.values()).map(|home| home.epoch).max().unwrap_or(0)
     }
 
     /// Notes whether another site is linked. Only linked ones become homes without force.
@@ -243,7 +360,7 @@ impl Store {
     fn decide(&mut self, change: &Change<'_>) {
         self.append(change);
         let me = self.id();
-        self.decisions.note(change, me);
+        self.decisions.note(change, self.format, me);
     }
 
     /// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and among these the
@@ -254,100 +371,17 @@ impl Store {
         self.decisions.are_made = before;
     }
 
-    /// Returns the rank of what is written now under a key: more than 0 if its home decides.
-    pub(super) fn rank(&self, key: &[u8]) -> u64 {
+    /// Returns the rank of what is written next under a key: more than 0 if its home decides. The write then has a fencing token.
+    pub(super) fn rank(&mut self, key: &[u8]) -> u64 {
         if !self.decisions.are_made {
             return 0;
         }
         let home = self.home_of(key).filter(|(_, home)| !home.site.is_empty());
-        home.map_or(0, |(_, home)| home.epoch.min(EPOCHS)) << CLOCK_BITS
-    }
-
-    /// Returns true if the home has decided the string under a key: it may be a lock.
-    pub(crate) fn is_claim(&self, key: &[u8]) -> bool {
-        self.fence(key).is_some()
-    }
-
-    /// Returns a number for the string under a key, if a home has decided it. Later decisions have higher numbers, also
-    /// after a restart or a move of the home.
-    pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
-        let object = self.get(key).and_then(Content::object)?;
-        let (epoch, dot) = object.scalar.claim(&self.lives)?;
-        let position = self.lives.position(dot, self.me);
-        Some(epoch.min(EPOCHS) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1))
+        let Some(epoch) = home.map(|(_, home)| home.epoch) else { return 0 };
+        self.prepare_fence();
+        epoch.min(EPOCHS) << CLOCK_BITS
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use quipu_crdt::NodeName;
-
-    use super::*;
-    use crate::{FORMAT, Frame, Replies, Reply};
-
-    fn call(store: &mut Store, line: &str) -> Reply {
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        let mut replies = Replies::default();
-        store.execute(&words, &mut replies);
-        replies.take().remove(0)
-    }
-
-    /// Creates the next life of a site, which knows these frames.
-    fn life(site: &str, number: u64, frames: &[Frame]) -> Store {
-        let mut store = Store::new(ReplicaId::new(NodeName::new(site), number), 7);
-        for frame in frames {
-            store.receive(&frame.bytes).unwrap();
-        }
-        store.write_format(FORMAT);
-        store
-    }
-
-    /// Gives the lock to its next holder, and returns the number of this holder.
-    fn next(store: &mut Store) -> i64 {
-        call(store, "DEL lock");
-        assert_eq!(call(store, "SET lock me NX PX 30000"), Reply::Status("OK".into()));
-        let Reply::Integer(number) = call(store, "QUIPU.FENCE lock") else { panic!("the lock has a number") };
-        assert_eq!(call(store, "QUIPU.FENCE lock"), Reply::Integer(number));
-        number
-    }
-
-    #[test]
-    fn results_take_little_memory_while_a_client_waits() {
-        let mut results = Results::default();
-        for number in [3, 5, 4, 9, 2].into_iter().chain(10..1000) {
-            results.add(number, 1);
-        }
-        assert_eq!(results.answered.len(), 2);
-        let has = |results: &Results| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
-        assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
-        results.add(6, 8);
-        assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
-        assert_eq!(results.answered.len(), 1);
-    }
-
-    #[test]
-    fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
-        let mut paris = life("paris", 1, &[]);
-        call(&mut paris, "SET lock me NX");
-        assert!(matches!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
-        paris.set_home(b"", "paris", true);
-        let mut numbers = vec![next(&mut paris), next(&mut paris)];
-        let mut frames: Vec<_> = paris.take_frames().collect();
-        // A power cut loses the changes of the last holders.
-        numbers.extend((0..9).map(|_| next(&mut paris)));
-        let mut paris = life("paris", 2, &frames);
-        numbers.extend([next(&mut paris), next(&mut paris)]);
-        let mut tokyo = life("tokyo", 3, &frames);
-        frames.extend(paris.take_frames());
-        tokyo.set_home(b"", "tokyo", true);
-        numbers.push(next(&mut tokyo));
-        frames.extend(tokyo.take_frames());
-        // The number of a holder is the same at the next home.
-        let mut paris = life("paris", 4, &frames);
-        paris.set_home(b"", "paris", true);
-        assert_eq!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
-        numbers.push(next(&mut paris));
-        assert!(numbers.is_sorted_by(|one, later| one < later), "{numbers:?}");
-        assert_eq!(call(&mut paris, "QUIPU.FENCE other"), Reply::Null);
-    }
-}
+mod tests;

@@ -21,10 +21,11 @@ impl Store {
     /// Replaces the content of a key with a string.
     pub(crate) fn write(&mut self, key: &[u8], value: &[u8], keeps_deadline: bool) {
         let hides = self.passed(key) > 0;
+        let rank = self.rank(key);
         let steps = self.steps_under(key);
         self.change(&Change::Write {
             at: Target::key(key),
-            time: self.now + self.rank(key),
+            time: self.now + rank,
             value: Bytes::new(value),
             keeps_deadline: keeps_deadline || hides,
             seen: borrowed(&steps),

@@ -70,6 +70,11 @@ impl RepairCommand {
         if repaired.lacks_copy {
             say("lost: data older than the write-ahead log, because the snapshot is missing or damaged");
         }
+        if repaired.lacks_manifest {
+            say(
+                "unknown: whether the write-ahead log is complete, because the manifest `folder` is missing or damaged",
+            );
+        }
         if !repaired.keys.is_empty() {
             say("These keys may be wrong. Keys that were changed only in the lost part cannot be listed:");
             repaired.keys.iter().for_each(|key| say(format!("  {}", key.escape_ascii())));
@@ -93,6 +98,7 @@ fn json(repaired: &Repaired, new: &str) -> String {
         "records": repaired.records,
         "lost": lost,
         "lacks_copy": repaired.lacks_copy,
+        "lacks_manifest": repaired.lacks_manifest,
         "keys": keys,
     })
     .to_string()

@@ -28,6 +28,9 @@ pub(super) struct Server {
 const PATIENCE: Duration = Duration::from_mins(10);
 const LOOK: Duration = Duration::from_millis(100);
 
+/// Longest time in which a server must reply. A command for the home fails after 10 seconds.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Parts of errors, with the cause and the cure.
 const CURES: [(&str, &str); 5] = [
     ("NOAUTH", "requires a password: set --requirepass"),
@@ -59,7 +62,7 @@ struct Access {
 /// List the sites (replicas) of a cluster.
 ///
 /// A site is a replica that accepts writes. Each line has a site's name, its address, and whether --server is connected
-/// to it.
+/// to it. Problems of the home follow.
 #[derive(Args, Debug)]
 pub struct MembersCommand {
     #[command(flatten)]
@@ -123,6 +126,8 @@ impl MembersCommand {
         for site in kept.split(',').filter(|site| !site.is_empty()) {
             say(format!("{site} keeps the older format: it runs an older Quipu, or is not linked"));
         }
+        let problems = info.lines().find_map(|line| line.strip_prefix("home_problem:")).unwrap_or_default();
+        problems.split("; ").filter(|problem| !problem.is_empty()).for_each(say);
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -140,7 +145,23 @@ impl ForgetCommand {
 impl HomeCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let words = ["QUIPU.HOME", "*", &self.site, "FORCE"];
-        self.access.ask(&words[..if self.force { 4 } else { 3 }])?;
+        let words = &words[..if self.force { 4 } else { 3 }];
+        if let Err(error) = self.access.call(words) {
+            let text = error.to_string();
+            let is_silent = text.starts_with("TIMEOUT")
+                || text.contains("cannot be reached") && text.starts_with("LOADING");
+            if !is_silent {
+                let problem = self.access.problem(&error);
+                return Err(Exit::usage(problem.replace("add FORCE", "add --force")));
+            }
+            // A home with a full disk does not read its links, but still serves clients.
+            if !self.access.at_home()?.is_some_and(|home| home.call(words).is_ok()) {
+                return Err(Exit::usage(format!(
+                    "the home does not answer {}: if it is lost, add --force; its latest decisions may then be made twice",
+                    self.access.server.server
+                )));
+            }
+        }
         say(format!("{} is the home", self.site));
         Ok(ExitCode::SUCCESS)
     }
@@ -209,18 +230,37 @@ impl Access {
         Ok(held.split(',').any(|held| held == range))
     }
 
+    /// Returns the access to the home of all keys, if that is another site and has a link to this server.
+    fn at_home(&self) -> Result<Option<Self>, Exit> {
+        let (homes, members) = (self.ask(&["QUIPU.HOME"])?, self.ask(&["QUIPU.MEMBERS"])?);
+        let [prefix, home, ..] = &homes[..] else { return Ok(None) };
+        let mut members = members.as_chunks::<3>().0.iter();
+        let member = members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
+        Ok(member.map(|[_, address, _]| {
+            let mut access = self.clone();
+            access.server.server.clone_from(address);
+            access
+        }))
+    }
+
     /// Sends a command and returns the texts and numbers of its reply in order.
     fn ask(&self, words: &[&str]) -> Result<Vec<String>, Exit> {
-        let failed = |error: std::io::Error| Exit::usage(self.problem(&error));
-        let answer = match &self.cacert {
+        self.call(words).map_err(|error| Exit::usage(self.problem(&error)))
+    }
+
+    fn call(&self, words: &[&str]) -> std::io::Result<Vec<String>> {
+        match &self.cacert {
             Some(authorities) => {
                 let identity = self.cert.as_deref().zip(self.key.as_deref());
                 let stream = connect(&self.server.server, authorities, identity);
                 stream.and_then(|stream| self.talk(Connection::new(stream), words))
             }
-            None => Connection::open(&self.server.server).and_then(|connection| self.talk(connection, words)),
-        };
-        answer.map_err(failed)
+            None => {
+                let connection = Connection::open(&self.server.server)?;
+                connection.set_patience(REPLY_TIMEOUT)?;
+                self.talk(connection, words)
+            }
+        }
     }
 
     fn talk<S: Read + Write>(

@@ -1,5 +1,7 @@
 //! Commands that one site, the home, runs for the clients of all sites.
 
+mod operating;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,0 +1,58 @@
+//! Homes that start from a backup, and the fencing tokens of locks.
+
+use quipu_crdt::Lattice;
+use quipu_store::Reply;
+
+use crate::world::World;
+
+impl World {
+    /// Makes a backup of a home, or restores it. Another site has all its decisions, and links late.
+    pub(crate) fn restore_home(&mut self, any: usize) {
+        self.cuts.clear();
+        let site = self.running().into_iter().find(|at| self.site(*at).store.is_home()).unwrap_or(any);
+        if self.places[site].backup.is_none() {
+            return self.restore(site);
+        }
+        let (ahead, behind) = ((site + 1) % 3, (site + 2) % 3);
+        if self.open_sites().len() < 3 {
+            return;
+        }
+        self.isolate(behind);
+        (0..3).for_each(|_| self.use_home(site));
+        (0..5).for_each(|_| self.pass(200));
+        self.commit(site);
+        let version = self.site(site).store.version();
+        let is_kept = self.site(ahead).store.version().includes(&version);
+        self.cuts.clear();
+        if is_kept {
+            self.isolate(ahead);
+            self.restore(site);
+            (0..self.rng.u8(..6)).for_each(|_| self.pass(3000));
+            (0..3).for_each(|_| self.use_home(site));
+        }
+    }
+
+    fn isolate(&mut self, site: usize) {
+        for other in (0..self.places.len()).filter(|other| *other != site) {
+            self.cuts.extend([(site, other), (other, site)]);
+            self.unlink(site, other);
+        }
+    }
+
+    /// Checks that the new holder of the lock has a higher token than all who got it before its call.
+    pub(crate) fn check_token(&mut self, at: usize, client: usize, since: u64) {
+        if self.call(at, "GET xl") != Reply::Bulk(client.to_string().into_bytes()) {
+            return;
+        }
+        let Reply::Integer(token) = self.call(at, "QUIPU.FENCE xl") else {
+            self.problem.get_or_insert(format!("{client} holds the lock without a token"));
+            return;
+        };
+        if let Some((_, earlier)) =
+            self.handed.fences.iter().find(|(time, other)| *time < since && *other >= token)
+        {
+            self.problem.get_or_insert(format!("{client} gets the token {token} after {earlier}"));
+        }
+        self.handed.fences.push((self.now, token));
+    }
+}

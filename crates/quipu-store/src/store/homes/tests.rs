@@ -1,0 +1,208 @@
+use quipu_crdt::NodeName;
+
+use super::*;
+use crate::{FORMAT, Frame, Replies, Reply};
+
+fn call(store: &mut Store, line: &str) -> Reply {
+    let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    let mut replies = Replies::default();
+    store.execute(&words, &mut replies);
+    replies.take().remove(0)
+}
+
+/// Creates the next life of a site, which knows these frames.
+fn life(site: &str, number: u64, frames: &[Frame]) -> Store {
+    let mut store = Store::new(ReplicaId::new(NodeName::new(site), number), 7);
+    for frame in frames {
+        store.receive(&frame.bytes).unwrap();
+    }
+    store.write_format(FORMAT);
+    store
+}
+
+/// Gives the lock to its next holder, and returns the number of this holder.
+fn next(store: &mut Store) -> i64 {
+    call(store, "DEL lock");
+    assert_eq!(call(store, "SET lock me NX PX 30000"), Reply::Status("OK".into()));
+    let Reply::Integer(number) = call(store, "QUIPU.FENCE lock") else { panic!("the lock has a number") };
+    assert_eq!(call(store, "QUIPU.FENCE lock"), Reply::Integer(number));
+    number
+}
+
+#[test]
+fn results_take_little_memory_while_a_client_waits() {
+    let mut results = Results::default();
+    for number in [3, 5, 4, 9, 2].into_iter().chain(10..1000) {
+        results.add(number, 1);
+    }
+    assert_eq!(results.answered.len(), 2);
+    let has = |results: &Results| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
+    assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
+    results.add(6, 8);
+    assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
+    assert_eq!(results.answered.len(), 1);
+}
+
+#[test]
+fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
+    let mut paris = life("paris", 1, &[]);
+    call(&mut paris, "SET lock me NX");
+    assert!(matches!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
+    paris.set_home(b"", "paris", true);
+    let mut numbers = vec![next(&mut paris), next(&mut paris)];
+    let mut frames: Vec<_> = paris.take_frames().collect();
+    // A power cut loses the changes of the last holders.
+    numbers.extend((0..9).map(|_| next(&mut paris)));
+    let mut paris = life("paris", 2, &frames);
+    numbers.extend([next(&mut paris), next(&mut paris)]);
+    let mut tokyo = life("tokyo", 3, &frames);
+    frames.extend(paris.take_frames());
+    tokyo.set_home(b"", "tokyo", true);
+    numbers.push(next(&mut tokyo));
+    frames.extend(tokyo.take_frames());
+    // The number of a holder is the same at the next home.
+    let mut paris = life("paris", 4, &frames);
+    paris.set_home(b"", "paris", true);
+    assert_eq!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
+    numbers.push(next(&mut paris));
+    assert!(numbers.is_sorted_by(|one, later| one < later), "{numbers:?}");
+    assert_eq!(call(&mut paris, "QUIPU.FENCE other"), Reply::Null);
+}
+
+/// A time in 2027, in milliseconds.
+const NOW: u64 = 1_800_000_000_000;
+
+/// Does the same as [`life`], some seconds after [`NOW`].
+fn life_at(site: &str, number: u64, frames: &[Frame], seconds: u64) -> Store {
+    let mut store = life(site, number, frames);
+    store.set_time(NOW + 1000 * seconds);
+    store
+}
+
+fn send(from: &mut Store, to: &mut Store) {
+    from.take_frames().for_each(|frame| _ = to.receive(&frame.bytes).unwrap());
+}
+
+/// Returns the next life of a site, which starts from a snapshot.
+fn from_snapshot(store: &mut Store) -> Store {
+    store.take_frames().for_each(drop);
+    let me = ReplicaId::new(store.id().node, store.id().incarnation + 100);
+    let mut next = Store::restore(me, 7, &store.copy_head()).unwrap();
+    next.add_piece(&store.copy_piece(crate::Cursor::default(), usize::MAX).0).unwrap();
+    next
+}
+
+fn founded() -> (Store, Vec<Frame>) {
+    let mut paris = life_at("paris", 1, &[], 0);
+    paris.set_home(b"", "paris", false);
+    let frames = paris.take_frames().collect();
+    (paris, frames)
+}
+
+#[test]
+fn tokens_grow_after_two_sites_have_taken_over_by_force() {
+    for later in [0, 1] {
+        let frames = founded().1;
+        let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| life_at(name, 1, &frames, 1));
+        tokyo.set_home(b"", "tokyo", true);
+        oslo.set_home(b"", "oslo", true);
+        next(&mut tokyo);
+        // The winner hears of the other move before the loser grants a lock.
+        send(&mut oslo, &mut tokyo);
+        next(&mut tokyo);
+        oslo.set_time(oslo.now() + 1000 * later);
+        let highest = (0..30).map(|_| next(&mut oslo)).max().unwrap();
+        send(&mut oslo, &mut tokyo);
+        assert!(next(&mut tokyo) > highest);
+    }
+}
+
+#[test]
+fn a_home_by_force_is_above_an_unknown_one_whose_clock_is_ahead() {
+    let (mut paris, frames) = founded();
+    paris.set_time(NOW + 9000);
+    next(&mut paris);
+    let mut tokyo = life_at("tokyo", 1, &frames, 0);
+    tokyo.set_home(b"", "tokyo", true);
+    let first = next(&mut tokyo);
+    // The old home is only partitioned.
+    paris.set_time(NOW + 60_000);
+    assert!(next(&mut paris) < first);
+}
+
+#[test]
+fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
+    let (mut paris, backup) = founded();
+    let moved = |_| {
+        paris.set_home(b"", "paris", true);
+        next(&mut paris)
+    };
+    let highest = (0..10).map(moved).max().unwrap();
+    let mut restored = life_at("paris", 2, &backup, 1);
+    restored.note_restored();
+    assert!((highest + 1..1 << 53).contains(&next(&mut restored)));
+}
+
+#[test]
+fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
+    let (mut paris, frames) = founded();
+    let mut tokyo = life_at("tokyo", 1, &frames, 0);
+    (0..8200).for_each(|_| paris.set_home(b"topic:", "paris", false));
+    paris.set_home(b"", "paris", false);
+    paris.set_time(1000 * NOW);
+    let mut tokens: Vec<i64> = (0..30).map(|_| next(&mut paris)).collect();
+    paris.set_time(NOW);
+    call(&mut paris, "FLUSHALL");
+    paris.set_home(b"", "tokyo", false);
+    send(&mut paris, &mut tokyo);
+    tokens.push(next(&mut tokyo));
+    let mut tokyo = from_snapshot(&mut tokyo);
+    assert_eq!(call(&mut tokyo, "QUIPU.FENCE lock"), Reply::Integer(tokens[30]));
+    tokens.push(next(&mut tokyo));
+    assert!(tokens.is_sorted_by(|one, later| one < later), "{tokens:?}");
+}
+
+#[test]
+fn tokens_after_an_upgrade_exceed_those_of_format_5() {
+    for moves in [1, 7, 8, 9000] {
+        let mut paris = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
+        paris.write_format(5);
+        (0..moves).for_each(|_| paris.set_home(b"", "paris", false));
+        let old = next(&mut paris);
+        let frames: Vec<Frame> = paris.take_frames().collect();
+        // This store writes the newer format before the older frames arrive.
+        let mut from_frames = life("paris", 2, &[]);
+        frames.iter().for_each(|frame| _ = from_frames.receive(&frame.bytes).unwrap());
+        for mut store in [from_frames, from_snapshot(&mut paris)] {
+            store.write_format(FORMAT);
+            let mut store = from_snapshot(&mut store);
+            assert_eq!(call(&mut store, "QUIPU.FENCE lock"), Reply::Integer(old));
+            assert!(next(&mut store) > old, "{moves}");
+        }
+    }
+}
+
+#[test]
+fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
+    let (mut paris, frames) = founded();
+    let (mut tokyo, mut oslo) = (life_at("tokyo", 1, &frames, 0), life_at("oslo", 1, &frames, 0));
+    oslo.set_home(b"ids:", "oslo", true);
+    tokyo.set_home(b"ids:", "tokyo", true);
+    let is_refused = |reply, text: &str| matches!(reply, Reply::Error(error) if error.contains(text));
+    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME ids: REMOVE"), "not linked"));
+    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME id REMOVE"), "no home of its own"));
+    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME * REMOVE"), "cannot be removed"));
+    tokyo.note_linked("paris", true);
+    assert_eq!(call(&mut tokyo, "QUIPU.HOME ids: REMOVE"), Reply::Status("OK".into()));
+    send(&mut tokyo, &mut paris);
+    // The new home follows the clock of the old one.
+    assert_eq!(paris.handed_over(), Some((Vec::new(), NOW)));
+    paris.set_home(b"", "paris", false);
+    assert_eq!(paris.handed_over(), None);
+    // An older move arrives late.
+    let mut paris = from_snapshot(&mut paris);
+    send(&mut oslo, &mut paris);
+    assert!(!paris.has_prefixes() && !paris.has_other_homes());
+    paris.set_home(b"ids:", "", false);
+    assert!(paris.has_prefixes());
+}

@@ -1,0 +1,186 @@
+//! Homes that are restored, unreachable, missing or out of disk space, and what the operator sees of them.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+
+use super::{NOTHING, decided, fence, move_home};
+use crate::proxy::Proxy;
+use crate::settings::refusal;
+use crate::{Site, wait_for};
+
+/// Runs `quipu` in a site's folder. Returns true if it succeeds, and all its output.
+fn quipu(site: &Site, arguments: &str) -> (bool, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+    let output = command.args(arguments.split(' ')).current_dir(&site.folder.0).output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn get(port: u16, path: &str) -> String {
+    let (mut stream, mut text) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
+    stream.read_to_string(&mut text).unwrap();
+    text
+}
+
+fn until_info(site: &Site, text: &str) {
+    site.client().until("INFO replication", |info| info.contains(text));
+}
+
+/// Waits until the other site has everything of the first one.
+fn sync(from: &Site, to: &Site) {
+    let token = from.client().call("QUIPU.TOKEN");
+    to.client().expect(&[(&format!("QUIPU.READ-AFTER {token} 30000"), "+OK")]);
+}
+
+fn restore(site: &Site) {
+    fs::remove_dir_all(site.folder.0.join("data")).unwrap();
+    fs::rename(site.folder.0.join("backup"), site.folder.0.join("data")).unwrap();
+}
+
+/// Starts paris and tokyo, which paris reaches only through the proxy. Tokyo does not find paris after a restart.
+fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
+    let (paris, proxy) = (Site::start("paris", ""), Proxy::start());
+    let options = format!("--peer 127.0.0.1:{} --announce 127.0.0.1:{} {options}", paris.port, proxy.port);
+    let tokyo = Site::start("tokyo", &options);
+    proxy.lead_to(tokyo.port);
+    until_info(&tokyo, "site=paris,status=up");
+    sync(&tokyo, &paris);
+    (paris, tokyo, proxy)
+}
+
+#[test]
+fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
+    let (mut paris, tokyo, proxy) = behind_proxy("");
+    paris.client().expect(&[("RPUSH jobs a b", ":2")]);
+    assert!(quipu(&paris, "backup backup --data data").0);
+    paris.client().expect(&[(&format!("SET large {}", "x".repeat(30_000)), "+OK"), ("LPOP jobs", "\"a\"")]);
+    sync(&paris, &tokyo);
+    paris.kill();
+    proxy.cut();
+    restore(&paris);
+    paris.restart();
+    paris.kill();
+    paris.restart();
+    let mut client = paris.client();
+    client.send(b"LPOP jobs\r\n");
+    paris.until_reported("waits for tokyo: to go on without, run `quipu home paris --force` at this site");
+    until_info(&paris, "site=paris,status=catching_up");
+    paris.client().expect(&[("SET local write", "+OK")]);
+    proxy.shape(20, Some(100_000));
+    proxy.heal();
+    let reply = client.reply();
+    let job = if reply.starts_with("-LOADING") { decided(&mut client, "LPOP jobs") } else { reply };
+    assert_eq!(job, "\"b\"");
+    wait_for("the end of the mark", || paris.files().all(|name| name != "behind").then_some(()));
+}
+
+#[test]
+fn tokens_grow_in_a_cluster_that_is_restored_alone() {
+    let mut paris = Site::start("paris", "");
+    let lock = |site: &Site| {
+        site.client().call("DEL lock");
+        assert_eq!(decided(&mut site.client(), "SET lock me NX"), "+OK");
+        fence(&mut site.client())
+    };
+    assert!(quipu(&paris, "backup backup --data data").0);
+    move_home(&paris, &["paris", "--force"]);
+    let before = lock(&paris);
+    paris.kill();
+    restore(&paris);
+    "--alone".clone_into(&mut paris.options);
+    paris.restart();
+    assert!(lock(&paris) > before);
+}
+
+#[test]
+fn an_unreachable_home_is_shown_everywhere() {
+    let (mut paris, tokyo, _proxy) = behind_proxy("--http 0");
+    assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 1\n"));
+    paris.kill();
+    until_info(&tokyo, "home0:site=paris,status=unreachable");
+    assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 0\n"));
+    let (ready, problem) = (get(tokyo.http_port("openapi.json"), "/ready"), "the home paris is unreachable");
+    assert!(ready.contains(" 200 OK") && ready.contains(problem), "{ready}");
+    assert!(quipu(&tokyo, &format!("members --server 127.0.0.1:{}", tokyo.port)).1.contains(problem));
+    let (is_moved, text) = quipu(&tokyo, &format!("home tokyo --server 127.0.0.1:{}", tokyo.port));
+    assert!(!is_moved && text.contains("--force"), "{text}");
+    tokyo.until_reported(problem);
+    move_home(&tokyo, &["tokyo", "--force"]);
+    tokyo.until_reported("all homes are available");
+}
+
+#[test]
+fn a_cluster_from_before_homes_warns_until_it_has_one() {
+    let folder = crate::Folder::new();
+    let recorded = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/4/folder");
+    fs::create_dir(folder.0.join("data")).unwrap();
+    for file in fs::read_dir(recorded).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), folder.0.join("data").join(file.file_name())).unwrap();
+    }
+    let tokyo = Site::start_in(folder, "tokyo", "");
+    tokyo.client().expect(&[("QUIPU.FORGET paris", ":1")]);
+    until_info(&tokyo, "home_missing:0");
+    let oslo = Site::join("oslo", &tokyo);
+    for site in [&tokyo, &oslo] {
+        site.until_reported("the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home");
+        until_info(site, "home_missing:1");
+        assert!(get(site.port, "/metrics").contains("quipu_home_missing 1\n"));
+    }
+    move_home(&oslo, &["oslo"]);
+    until_info(&tokyo, "home_missing:0");
+}
+
+#[test]
+fn the_home_of_a_prefix_is_removed_from_any_site() {
+    let (paris, tokyo, _proxy) = behind_proxy("");
+    assert_eq!(decided(&mut paris.client(), "QUIPU.HOME ids: tokyo"), "+OK");
+    assert_eq!(decided(&mut paris.client(), "SETNX ids:lock 1"), ":1");
+    paris.client().expect(&[("QUIPU.HOME ids: REMOVE", "+OK"), ("SETNX ids:lock 2", ":0")]);
+    drop(tokyo);
+    paris.client().expect(&[("QUIPU.HOME", "*[*[\"*\" \"paris\"]]"), ("INCR ids:next", ":1")]);
+}
+
+#[test]
+fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
+    let (mut paris, tokyo, proxy) = behind_proxy("");
+    paris.client().expect(&[("RPUSH jobs a b", ":2")]);
+    sync(&paris, &tokyo);
+    paris.limit_files("0");
+    // The home decides this, and cannot write the result.
+    let mut waiting = tokyo.client();
+    waiting.send(b"BLPOP jobs 0\r\n");
+    until_info(&paris, "site=paris,status=unwritable");
+    move_home(&paris, &["tokyo"]);
+    assert_eq!(waiting.reply(), "*[\"jobs\" \"a\"]");
+    until_info(&tokyo, "site=tokyo,status=up");
+    assert_eq!(decided(&mut tokyo.client(), "LPOP jobs"), "\"b\"");
+    paris.kill();
+    proxy.cut();
+    paris.restart();
+    paris.until_reported("may lack earlier decisions, and waits for tokyo");
+    proxy.heal();
+    until_info(&paris, "site=tokyo,status=up");
+    assert_eq!(decided(&mut paris.client(), "LPOP jobs"), NOTHING);
+}
+
+#[test]
+fn a_directory_without_its_manifest_must_be_repaired() {
+    let mut site = Site::start("paris", "");
+    site.client().expect(&[("SET k v", "+OK")]);
+    site.stop();
+    fs::remove_file(site.folder.0.join("data/folder")).unwrap();
+    assert!(
+        refusal(&site.folder, "--data data").contains("`folder` is missing; recover it with `quipu repair")
+    );
+    assert!(site.files().all(|name| name != "open-metrics"));
+    assert!(
+        quipu(&site, "repair data --to backup")
+            .1
+            .contains("unknown: whether the write-ahead log is complete")
+    );
+    restore(&site);
+    site.restart();
+    site.client().expect(&[("GET k", "\"v\"")]);
+}
