@@ -20,7 +20,7 @@ use crate::deadlines::NEVER;
 use crate::lives::{Life, Lives};
 use crate::number::Number;
 use crate::object::{Copied, CopiedMore, Object, piece_of};
-use crate::scalar::{Scalar, Shown, Steps};
+use crate::scalar::{Scalar, Shown, Steps, Text};
 use crate::slab::Slab;
 use crate::tally::Packed;
 use crate::types::{AnyCopy, COPIED, Fields, Kind, List, Members, Part, Scores, Typed};
@@ -368,6 +368,12 @@ impl<'a> Content<'a> {
             Self::Hash(_) | Self::Set(_) | Self::Scores(_) | Self::List(_) => Shown::Nothing,
             Self::Object(object) => object.shown(lives),
         }
+    }
+
+    /// Returns the same string, for readers of its length or of a part.
+    pub(crate) fn text(self, lives: &Lives) -> Option<Text<'a>> {
+        let changed = self.object().and_then(|object| object.scalar.changed_text(lives));
+        changed.or_else(|| self.shown(lives).to_bytes().map(Text::Whole))
     }
 
     /// Returns the object, if the content is one.

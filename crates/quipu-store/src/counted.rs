@@ -31,7 +31,7 @@ impl Object {
             && let Some(ids) = self.ids()
             && ids.excludes()
         {
-            return Shown::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot).is_some())));
+            return Shown::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot))));
         }
         shown
     }

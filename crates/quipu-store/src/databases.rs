@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use crate::Store;
 use crate::commands::RESERVED;
 use crate::store::note_watched;
+use crate::table::Cells;
 
 /// Number of databases.
 pub const DATABASES: usize = 16;
@@ -126,6 +127,11 @@ impl Store {
     /// Returns the same for the current database.
     pub(crate) fn keys_here(&self) -> (usize, usize) {
         self.keys_at(self.databases.current)
+    }
+
+    /// Returns the cells of the names in the current database.
+    pub(crate) fn cells_here(&self) -> &Cells {
+        self.keys.cells_at(self.databases.current)
     }
 
     fn keys_at(&self, place: u8) -> (usize, usize) {

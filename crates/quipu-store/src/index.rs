@@ -49,19 +49,6 @@ impl Index {
         self.shards[at].cells.insert_unique(hash, cell, |cell| hash_of(*cell));
     }
 
-    /// Returns a random cell, each with the same probability. Takes time in proportion to the number of shards.
-    pub(crate) fn random(&self, rng: &mut fastrand::Rng) -> Option<u32> {
-        let all: usize = self.shards.iter().map(|shard| shard.cells.len()).sum();
-        let mut chosen = if all == 0 { return None } else { rng.usize(..all) };
-        for shard in &self.shards {
-            match chosen.checked_sub(shard.cells.len()) {
-                Some(rest) => chosen = rest,
-                None => return shard.cells.iter().nth(chosen).copied(),
-            }
-        }
-        None
-    }
-
     pub(crate) fn remove(&mut self, hash: u64, cell: u32) {
         let at = self.shard(hash);
         if let Some(shard) = self.shards.get_mut(at)

@@ -20,7 +20,7 @@ use crate::lives::{Author, Dot, Life, Lives};
 use crate::number::Number;
 use crate::object::Object;
 use crate::remains::Remains;
-use crate::table::Table;
+use crate::table::{Cells, Table};
 use crate::types::{AnyChange, Fields, Kind, List, Members, Part, Scores};
 use ids::Counting;
 pub(crate) use moves::Moves;
@@ -55,6 +55,8 @@ pub(crate) struct Keyspace {
     contents: Contents,
     /// The numbers of keys at each place.
     counts: [Count; DATABASES],
+    /// The cells of the names at each place.
+    cells: [Cells; DATABASES],
     now: u64,
     /// The latest deadline that has passed, with its cell. Earlier than the time while many keys are still to be counted.
     counted: (u64, u32),
@@ -84,6 +86,7 @@ impl Keyspace {
             table: Table::new(seed),
             contents: Contents::default(),
             counts: Default::default(),
+            cells: Default::default(),
             now: 0,
             counted: (0, u32::MAX),
             expired: 0,
@@ -161,6 +164,11 @@ impl Keyspace {
         &self.table
     }
 
+    /// Returns the cells of the names at a place, so that a command need not look at other databases.
+    pub(crate) fn cells_at(&self, place: u8) -> &Cells {
+        &self.cells[usize::from(place)]
+    }
+
     /// Returns all keys in the order of their cells, expired ones included.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Content<'_>)> {
         self.table.iter().filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
@@ -217,7 +225,17 @@ impl Keyspace {
 
     /// Returns the cell of a key. A new key gets an empty object.
     fn find_or_insert(&mut self, key: &[u8]) -> u32 {
-        self.find(key).unwrap_or_else(|| self.table.insert(key, self.contents.insert(Box::default())))
+        self.find(key).unwrap_or_else(|| {
+            let new = self.contents.insert(Box::default());
+            self.insert(key, new)
+        })
+    }
+
+    /// Inserts a new name, and returns its cell.
+    fn insert(&mut self, name: &[u8], content: Short) -> u32 {
+        let cell = self.table.insert(name, content);
+        self.cells[usize::from(place_of(name))].insert(cell);
+        cell
     }
 
     /// Applies a change. If another site made it, `leftovers` receives the key if something is left that only `me` can remove.
@@ -237,7 +255,7 @@ impl Keyspace {
                 Some(Kind::List) => self.contents.insert_list(List::default()),
                 _ => self.contents.insert(Box::default()),
             };
-            self.table.insert(change.key(), new)
+            self.insert(change.key(), new)
         });
         if self.apply_to_part(cell, change, author, lives).is_some() {
             return;
@@ -361,6 +379,9 @@ impl Keyspace {
 
     /// Removes the name of a key without content. Another key will get its cell.
     fn remove(&mut self, cell: u32) {
+        if let Some((name, _)) = self.table.at(cell) {
+            self.cells[usize::from(place_of(name))].remove(cell);
+        }
         self.table.remove(cell);
         self.forget_uses(cell);
         self.moves.forget(cell);

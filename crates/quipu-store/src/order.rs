@@ -73,14 +73,48 @@ impl Order {
         }
     }
 
-    /// Returns the cells in a range of positions.
-    pub(crate) fn range(&self, range: Range<usize>) -> Vec<u32> {
-        let range = range.start..range.end.min(self.len);
-        let mut cells = Vec::with_capacity(range.len());
-        if !range.is_empty() {
-            self.root.add_range(range, &mut cells);
+    /// Returns the cells in a range of positions. Only the leaves that the iterator reaches are read.
+    pub(crate) fn range(&self, range: Range<usize>) -> Cells<'_> {
+        Cells { root: &self.root, range: range.start..range.end.min(self.len), front: &[], back: &[] }
+    }
+}
+
+/// The cells in a range of positions.
+pub(crate) struct Cells<'a> {
+    root: &'a Node,
+    range: Range<usize>,
+    /// The rest of the leaf at each end of the range, once it is found.
+    front: &'a [u32],
+    back: &'a [u32],
+}
+
+impl Iterator for Cells<'_> {
+    type Item = u32;
+
+    #[inline]
+    fn next(&mut self) -> Option<u32> {
+        let at = self.range.next()?;
+        if self.front.is_empty() {
+            let (leaf, at) = self.root.leaf(at);
+            self.front = &leaf[at..];
         }
-        cells
+        self.front.split_off_first().copied()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.range.size_hint()
+    }
+}
+
+impl DoubleEndedIterator for Cells<'_> {
+    #[inline]
+    fn next_back(&mut self) -> Option<u32> {
+        let at = self.range.next_back()?;
+        if self.back.is_empty() {
+            let (leaf, at) = self.root.leaf(at);
+            self.back = &leaf[..=at];
+        }
+        self.back.split_off_last().copied()
     }
 }
 
@@ -147,18 +181,13 @@ impl Node {
         }
     }
 
-    fn add_range(&self, range: Range<usize>, cells: &mut Vec<u32>) {
-        match self {
-            Self::Leaf(own) => cells.extend_from_slice(&own[range]),
-            Self::Inner(children) => {
-                let mut before = 0;
-                for (len, child) in children {
-                    let part = range.start.max(before)..range.end.min(before + len);
-                    if !part.is_empty() {
-                        child.add_range(part.start - before..part.end - before, cells);
-                    }
-                    before += len;
-                }
+    /// Returns the leaf with an entry, which must exist, and the position there.
+    fn leaf(&self, mut at: usize) -> (&[u32], usize) {
+        let mut node = self;
+        loop {
+            match node {
+                Self::Leaf(cells) => return (cells, at),
+                Self::Inner(children) => node = &children[find(children, &mut at, false)].1,
             }
         }
     }
@@ -239,11 +268,12 @@ mod tests {
                 }
                 let (from, until) = (rng.usize(..=list.len()), rng.usize(..=list.len()));
                 if step % 64 == 0 && from <= until {
-                    assert_eq!(order.range(from..until), list[from..until]);
+                    assert_eq!(order.range(from..until).collect::<Vec<_>>(), list[from..until]);
+                    assert!(order.range(from..until).rev().eq(list[from..until].iter().rev().copied()));
                 }
                 assert_eq!(order.len(), list.len());
             }
-            assert_eq!(order.range(0..usize::MAX), list);
+            assert_eq!(order.range(0..usize::MAX).collect::<Vec<_>>(), list);
         }
     }
 

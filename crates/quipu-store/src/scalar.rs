@@ -38,7 +38,7 @@ use crate::lives::{Author, Dot, Life, Lives};
 use crate::number::Number;
 use crate::tally::{Packed, Tally};
 use crate::value::{State, Value, Write};
-pub(crate) use bits::{Bits, Digit, has, mark};
+pub(crate) use bits::{Bits, Digit, Text, has, mark};
 use parts::sort;
 pub(crate) use score::{Rule, Written, score_in};
 pub(crate) use shown::Shown;

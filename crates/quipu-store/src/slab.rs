@@ -95,6 +95,7 @@ impl<T: Default> Slab<T> {
     }
 
     /// All cells, free ones included.
+    #[cfg(test)]
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.blocks.iter().flatten()
     }

@@ -1,9 +1,11 @@
 //! A hash table whose entries never move.
 //!
 //! Entries are stored in numbered [cells](Slab), and a hash index finds the cell of a name. So a large table grows
-//! without a pause, a scan can stop and resume at a cell, and a random entry is found by trying random cells.
+//! without a pause, a scan can stop and resume at a cell, and a [set of the cells in use](Cells) finds a random entry or the next one.
 //!
 //! Cost: lookup, insertion and removal O(1); a cell takes 21 bytes and the size of the value, and about 8 bytes of index.
+
+mod cells;
 
 use std::hash::BuildHasher;
 use std::hint::black_box;
@@ -16,14 +18,16 @@ use smallvec::SmallVec;
 use crate::index::Index;
 use crate::name::{LongNames, Name};
 use crate::slab::Slab;
+pub(crate) use cells::Cells;
 
-/// Number of random cells that are tried before the index is asked.
-const TRIES: usize = 64;
+/// Number of random cells that are tried before the set of cells is searched. In a full table, trying is faster.
+const TRIES: usize = 4;
 
 /// Entries by name.
 #[derive(Clone)]
 pub(crate) struct Table<V> {
     entries: Slab<Option<(Name, V)>>,
+    used: Cells,
     long: LongNames,
     index: Index,
     hasher: FixedState,
@@ -34,6 +38,7 @@ impl<V> Table<V> {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             entries: Slab::default(),
+            used: Cells::default(),
             long: LongNames::default(),
             index: Index::default(),
             hasher: FixedState::with_seed(seed),
@@ -57,6 +62,11 @@ impl<V> Table<V> {
     /// One more than the highest cell in use.
     pub(crate) fn end(&self) -> usize {
         self.entries.end()
+    }
+
+    /// Returns the cells in use.
+    pub(crate) const fn cells(&self) -> &Cells {
+        &self.used
     }
 
     /// Returns the cell of a name.
@@ -132,6 +142,7 @@ impl<V> Table<V> {
     /// Inserts a name that the table does not have, and returns its cell.
     pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
         let cell = self.entries.insert(Some((self.long.insert(name), value)));
+        self.used.insert(cell);
         let (entries, long, hasher) = (&self.entries, &self.long, &self.hasher);
         let hash_of = |cell: u32| {
             let name = entries.get(cell).and_then(Option::as_ref).map(|(name, _)| long.get(name));
@@ -145,6 +156,7 @@ impl<V> Table<V> {
     pub(crate) fn remove(&mut self, cell: u32) -> Option<V> {
         let hash = self.hasher.hash_one(self.at(cell)?.0);
         self.index.remove(hash, cell);
+        self.used.remove(cell);
         let (name, value) = self.entries.take(cell)?;
         self.long.remove(&name);
         Some(value)
@@ -152,18 +164,17 @@ impl<V> Table<V> {
 
     /// Removes all entries.
     pub(crate) fn clear(&mut self) {
-        (self.entries, self.long, self.index) = Default::default();
+        (self.entries, self.used, self.long, self.index) = Default::default();
     }
 
     /// All entries, in the order of their cells.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &V)> {
-        self.entries.iter().flatten().map(|(name, value)| (self.long.get(name), value))
+        self.used.from(0).filter_map(|cell| self.at(cell))
     }
 
     /// The entries in a range of cells, with their cells.
     pub(crate) fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &V)> {
-        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
-        (cells.start..cells.end.min(end)).filter_map(|cell| {
+        self.used.from(cells.start).take_while(move |cell| *cell < cells.end).filter_map(|cell| {
             let (name, value) = self.at(cell)?;
             Some((cell, name, value))
         })
@@ -176,7 +187,7 @@ impl<V> Table<V> {
         }
         let end = u32::try_from(self.end()).ok()?;
         let tried = (0..TRIES).map(|_| rng.u32(..end)).find(|cell| self.at(*cell).is_some());
-        tried.or_else(|| self.index.random(rng))
+        tried.or_else(|| self.used.random(rng))
     }
 }
 

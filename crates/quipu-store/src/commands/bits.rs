@@ -9,9 +9,15 @@ use crate::frame::BITS;
 use crate::scalar::has;
 use crate::types::Kind;
 use crate::value::LONGEST;
-use crate::{Output, Store};
+use crate::{Output, Store, lean};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
+
+/// Number of bytes that `BITPOS` reads at a time.
+const SEARCHED: usize = 4096;
+
+/// Most bytes between two numbers of `BITFIELD` that are read and written as one part.
+const MAX_GAP: usize = 1024;
 
 /// Parses the position of a bit.
 fn position(text: &[u8]) -> Result<u32> {
@@ -52,14 +58,14 @@ pub(super) fn getbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 /// Returns the bits between two ends, which count from the end of the string if they are negative. A unit is a byte or a bit.
-fn range([start, end]: [i64; 2], unit: &[&[u8]], string: &[u8]) -> Result<Range<usize>> {
+fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<usize>> {
     let width = match unit {
         [] => 8,
         [unit] if is(unit, "byte") => 8,
         [unit] if is(unit, "bit") => 1,
         _ => return Err(Failure::SYNTAX),
     };
-    let total = i64::try_from(string.len() * 8 / width).unwrap_or(i64::MAX);
+    let total = i64::try_from(length * 8 / width).unwrap_or(i64::MAX);
     let place = |at: i64| if at < 0 { (at + total).max(0) } else { at };
     let (start, end) = (place(start).min(total), place(end).saturating_add(1).min(total));
     let bits = |at: i64| usize::try_from(at).unwrap_or(0) * width;
@@ -67,7 +73,7 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], string: &[u8]) -> Result<Range<
 }
 
 pub(super) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(string) = store.string(arguments[0])? else {
+    let Some(string) = store.text(arguments[0])? else {
         out.integer(0);
         return Ok(());
     };
@@ -75,11 +81,15 @@ pub(super) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
         [] => 0..8 * string.len(),
         [start, end, unit @ ..] if unit.len() <= 1 => {
             let ends = [integer(start)?, integer(end)?];
-            if ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1] { 0..0 } else { range(ends, unit, &string)? }
+            if ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1] {
+                0..0
+            } else {
+                range(ends, unit, string.len())?
+            }
         }
         _ => return Err(Failure::SYNTAX),
     };
-    let bytes = &string[bits.start / 8..bits.end.div_ceil(8)];
+    let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
     // The first and the last byte can have bits outside of the range.
     let before = bytes.first().map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
@@ -95,22 +105,26 @@ pub(super) fn bitpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
         1 => true,
         _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(string) = store.string(arguments[0])? else {
+    let Some(string) = store.text(arguments[0])? else {
         out.integer(if is_one { -1 } else { 0 });
         return Ok(());
     };
     let (bits, has_end) = match &arguments[2..] {
         [] => (0..8 * string.len(), false),
-        [start] => (range([integer(start)?, -1], &[], &string)?, false),
+        [start] => (range([integer(start)?, -1], &[], string.len())?, false),
         [start, end, unit @ ..] => {
             let start = integer(start)?;
             if unit.len() > 1 || unit.iter().any(|unit| !is(unit, "bit") && !is(unit, "byte")) {
                 return Err(Failure::SYNTAX);
             }
-            (range([start, integer(end)?], unit, &string)?, true)
+            (range([start, integer(end)?], unit, string.len())?, true)
         }
     };
-    let found = find(&string, &bits, is_one);
+    let found = (bits.start / 8..bits.end.div_ceil(8)).step_by(SEARCHED).find_map(|from| {
+        let (part, before) = (string.get(from..bits.end.div_ceil(8).min(from + SEARCHED)), 8 * from);
+        let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
+        find(&part, &bits, is_one).map(|at| before + at)
+    });
     // The string goes on with zeros, unless the client has named its end.
     let found = found.or_else(|| (!is_one && !has_end && !bits.is_empty()).then_some(bits.end));
     out.integer(found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1));
@@ -159,18 +173,18 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
         }
         () => return Err(Failure::SYNTAX),
     };
-    let mut strings = Vec::with_capacity(keys.len());
-    for key in keys {
-        strings.push(store.string(key)?.unwrap_or_default());
-    }
-    let mut result = strings[0].to_vec();
-    result.resize(strings.iter().map(|string| string.len()).max().unwrap_or(0), 0);
+    let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
     if is(operation, "not") {
         result = result.into_iter().map(|byte| !byte).collect();
     }
-    for string in &strings[1..] {
-        let others = string.iter().chain(std::iter::repeat(&0));
-        result.iter_mut().zip(others).for_each(|(byte, other)| *byte = join(*byte, *other));
+    // A string with changed bits is built when it is read, so only one is held at a time.
+    for key in &keys[1..] {
+        let string = store.string(key)?.unwrap_or_default();
+        result.resize(result.len().max(string.len()), 0);
+        result.iter_mut().zip(&*string).for_each(|(byte, other)| *byte = join(*byte, *other));
+        if is(operation, "and") {
+            result[string.len()..].fill(0);
+        }
     }
     Ok(result)
 }
@@ -293,24 +307,14 @@ fn fields(mut words: &[&[u8]]) -> Result<Vec<Field>> {
 
 pub(super) fn bitfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let fields = fields(&arguments[1..])?;
-    let is_written = |field: &&Field| !matches!(field.action, Action::Get);
-    let written = fields.iter().filter(is_written).map(|field| field.bits.end.div_ceil(8)).max();
-    // The part of the string with all numbers that are written, or not behind its end.
-    let from = fields.iter().map(|field| field.bits.start / 8).min().unwrap_or(0);
-    let read = fields.iter().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
-    let (mut part, length) = {
-        let string = store.string(arguments[0])?.unwrap_or_default();
-        (string.get(from..read.min(string.len())).unwrap_or_default().to_vec(), string.len())
-    };
-    part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
-    let before = part.clone();
-    let replies: Vec<_> = fields.iter().map(|field| field.run(&mut part, from)).collect();
-    let differs = |at: &usize| part[*at] != before[*at];
-    let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
-    // The string grows even if a number did not fit.
-    if let Some(end) = last.max(written.filter(|end| *end > length)) {
-        let first = (0..part.len()).find(differs).map_or(end - 1, |at| from + at);
-        store.write_part(arguments[0], first, &part[first - from..end - from]);
+    store.text(arguments[0])?;
+    let mut replies = vec![None; fields.len()];
+    let mut order: Vec<_> = fields.iter().enumerate().collect();
+    lean::sort_by_key(&mut order, |(_, field)| field.bits.start);
+    for near in order.chunk_by_mut(|(_, one), (_, next)| next.bits.start / 8 - one.bits.start / 8 <= MAX_GAP)
+    {
+        lean::sort_by_key(near, |(index, _)| *index);
+        run_fields(store, arguments[0], near, &mut replies)?;
     }
     out.array(replies.len());
     for reply in replies {
@@ -318,6 +322,38 @@ pub(super) fn bitfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
             Some(number) => out.integer(number),
             None => out.null(),
         }
+    }
+    Ok(())
+}
+
+/// Runs operations on numbers that are near each other. Each comes with the index of its reply.
+fn run_fields(
+    store: &mut Store,
+    key: &[u8],
+    near: &[(usize, &Field)],
+    replies: &mut [Option<i64>],
+) -> Result {
+    let fields = || near.iter().map(|(_, field)| *field);
+    let is_written = |field: &&Field| !matches!(field.action, Action::Get);
+    let written = fields().filter(is_written).map(|field| field.bits.end.div_ceil(8)).max();
+    // The part of the string with all numbers that are written, or not behind its end.
+    let from = fields().map(|field| field.bits.start / 8).min().unwrap_or(0);
+    let read = fields().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
+    let (mut part, length) = {
+        let string = store.text(key)?.unwrap_or_default();
+        (string.get(from..read).into_owned(), string.len())
+    };
+    part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
+    let before = part.clone();
+    for (index, field) in near {
+        replies[*index] = field.run(&mut part, from);
+    }
+    let differs = |at: &usize| part[*at] != before[*at];
+    let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
+    // The string grows even if a number did not fit.
+    if let Some(end) = last.max(written.filter(|end| *end > length)) {
+        let first = (0..part.len()).find(differs).map_or(end - 1, |at| from + at);
+        store.write_part(key, first, &part[first - from..end - from]);
     }
     Ok(())
 }

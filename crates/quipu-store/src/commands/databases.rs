@@ -2,10 +2,10 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
-use super::keys::Plain;
+use super::keys::copy_key;
 use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is};
-use crate::databases::{DATABASES, place_of};
+use crate::databases::DATABASES;
 use crate::deadlines::NEVER;
 use crate::object::Object;
 use crate::{Output, Store};
@@ -27,7 +27,7 @@ pub(super) fn dbsize(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) 
 pub(super) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     check_mode(mode)?;
     if !store.flush() {
-        clear_all(store, |_| true);
+        clear_all(store, None);
     }
     store.watched.readers.note_all();
     out.status("OK");
@@ -39,7 +39,7 @@ pub(super) fn flushdb(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Outp
     let place = store.databases.current;
     let is_alone = store.keys.len() - usize::from(store.has(RESERVED)) == store.keys_here().0;
     if !(is_alone && store.flush()) {
-        clear_all(store, |name| place_of(name) == place);
+        clear_all(store, Some(place));
     }
     store.watched.readers.note_all();
     out.status("OK");
@@ -54,15 +54,16 @@ fn check_mode(mode: Arguments<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Removes all keys whose stored names are wanted, one after the other.
-fn clear_all(store: &mut Store, is_wanted: impl Fn(&[u8]) -> bool) {
-    let keys = store.keys.iter().filter(|(name, content)| {
+/// Removes the keys at one place, or at all, one after the other.
+fn clear_all(store: &mut Store, place: Option<u8>) {
+    let cells = place.map_or(store.keys.table().cells(), |place| store.keys.cells_at(place));
+    let keys = cells.from(0).filter_map(|cell| store.keys.at(cell)).filter(|(name, content)| {
         // A value that this site lacks would appear later.
         let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
         // A `PERSIST` without a value would prolong values that arrive later.
         let is_kept = |object: &Object| object.deadlines.iter().any(|deadline| deadline.until == NEVER);
         let is_there = has_value || content.deadline() != NEVER || content.object().is_some_and(is_kept);
-        is_there && *name != RESERVED && is_wanted(name)
+        is_there && *name != RESERVED
     });
     let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();
     for key in &keys {
@@ -80,12 +81,11 @@ pub(super) fn move_key(
     if to == arguments[0] {
         return Err(SAME);
     }
-    let content = Plain::of(store, arguments[0]).filter(|_| store.get(&to).is_none());
-    if let Some(content) = &content {
-        content.write_to(store, &to);
+    let is_moved = store.get(&to).is_none() && copy_key(store, arguments[0], &to);
+    if is_moved {
         store.clear(arguments[0]);
     }
-    out.integer(i64::from(content.is_some()));
+    out.integer(i64::from(is_moved));
     Ok(())
 }
 

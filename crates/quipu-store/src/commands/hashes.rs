@@ -95,6 +95,9 @@ pub(super) fn hmget(
     store.fields(arguments[0])?;
     out.array(arguments.len() - 1);
     for field in &arguments[1..] {
+        if out.is_full() {
+            break;
+        }
         let shown = store.field(arguments[0], field)?;
         ok_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
     }
@@ -207,11 +210,11 @@ pub(super) fn hscan(
 ) -> Result<(), Failure> {
     let scan = Scan::of_parts(store, arguments, Scanned::Fields)?;
     let fields = store.fields(arguments[0])?;
-    let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.table())) {
+    let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
         Some((fields, None)) => (0, scan.all(fields.pairs(&store.lives), |(field, _)| field)),
-        Some((_, Some(table))) => {
-            let (next, found) = scan.page(table, |_, scalar| scalar.is_alive());
+        Some((_, Some((table, alive)))) => {
+            let (next, found) = scan.page(table, alive, |_, _| true);
             let found = found.into_iter().map(|(field, scalar)| (field, scalar.shown(&store.lives)));
             (next, found.map(|(field, shown)| (field, shown.to_bytes().unwrap_or_default())).collect())
         }
@@ -235,9 +238,9 @@ pub(super) fn hrandfield(
 ) -> Result<(), Failure> {
     let random = Random::parse(&arguments[1..], "withvalues")?;
     let mut rng = store.rng.clone();
-    let pairs = pairs(store, arguments[0])?;
-    let entry = |at: usize| pairs.get(at).map(|(field, value)| (*field, value));
-    random.reply(pairs.len(), &mut rng, entry, |value, out| out.bulk(value), out);
+    let fields = store.fields(arguments[0])?;
+    let entry = |index| fields?.nth(index, &store.lives);
+    random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
     store.rng = rng;
     Ok(())
 }

@@ -7,8 +7,8 @@ use super::sets::integer_of;
 use super::{Arguments, Failure, glob, integer, is};
 use crate::content::Content;
 use crate::deadlines::NEVER;
-use crate::table::Table;
-use crate::types::{AnyPart, ENTRY, Kind};
+use crate::table::{Cells, Table};
+use crate::types::{AnyPart, ENTRIES, ENTRY, Kind, Typed};
 use crate::{Output, Store};
 
 pub(super) fn del(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
@@ -43,17 +43,14 @@ pub(super) fn type_of(
 }
 
 pub(super) fn randomkey(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    let table = store.keys.table();
+    let (table, cells) = (store.keys.table(), store.cells_here());
     let shows = |cell: &u32| {
         table.at(*cell).is_some_and(|(name, _)| store.key_of(name).is_some() && store.get(name).is_some())
     };
     let mut rng = store.rng.clone();
-    let cell = (0..100).filter_map(|_| table.random(&mut rng)).find(shows);
+    let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
     // Nearly all keys are hidden or removed.
-    let cell = cell.or_else(|| {
-        let cells: Vec<u32> = (0..u32::try_from(table.end()).unwrap_or(u32::MAX)).filter(shows).collect();
-        rng.choice(cells)
-    });
+    let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
     match cell.and_then(|cell| store.key_of(table.at(cell)?.0)) {
         Some(key) => out.bulk(key),
         None => out.null(),
@@ -65,7 +62,8 @@ pub(super) fn randomkey(store: &mut Store, _: Arguments<'_>, out: &mut dyn Outpu
 pub(super) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     let fits =
         |name| store.key_of(name).filter(|key| glob::fits(arguments[0], key) && store.get(name).is_some());
-    let found: Vec<_> = store.keys.table().iter().filter_map(|(name, _)| fits(name)).collect();
+    let found: Vec<_> =
+        store.cells_here().from(0).filter_map(|cell| fits(store.keys.table().at(cell)?.0)).collect();
     out.array(found.len());
     for key in &found {
         out.bulk(key);
@@ -73,7 +71,7 @@ pub(super) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-/// Most cells without an entry that one call of `SCAN` skips.
+/// Most hidden entries, such as expired keys, that one call of `SCAN` skips.
 const EMPTY: usize = 10_000;
 
 /// The commands that scan.
@@ -131,28 +129,31 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
+    /// Returns the same scan from its beginning.
+    pub(super) const fn restarted(self) -> Self {
+        Self { from: 0, ..self }
+    }
+
     /// Returns all matching entries of a small hash or set, whatever `COUNT` is.
     pub(super) fn all<T>(&self, entries: impl Iterator<Item = T>, name: impl Fn(&T) -> &[u8]) -> Vec<T> {
         let fits = |entry: &T| self.pattern.is_none_or(|pattern| glob::fits(pattern, name(entry)));
         entries.filter(|entry| self.from == 0 && fits(entry)).collect()
     }
 
-    /// Returns the matching ones of the next `count` entries that are shown, and the cursor to continue from, which is 0 at
-    /// the end.
+    /// Returns the matching ones of the next `count` entries among `cells` that are shown, and the cursor to continue from,
+    /// which is 0 at the end.
     pub(super) fn page<'b, V>(
         &self,
         table: &'b Table<V>,
+        cells: &Cells,
         is_shown: impl Fn(&[u8], &V) -> bool,
     ) -> (usize, Vec<(&'b [u8], &'b V)>) {
-        let end = self.from.saturating_add(self.count).saturating_add(EMPTY).min(table.end());
-        let (mut next, mut found) = (self.from, Vec::new());
-        while next < end && found.len() < self.count {
-            let entry = u32::try_from(next).ok().and_then(|cell| table.at(cell));
-            found.extend(entry.filter(|(name, value)| is_shown(name, value)));
-            next += 1;
-        }
+        let mut cells = cells.from(u32::try_from(self.from).unwrap_or(u32::MAX));
+        let entries = cells.by_ref().take(self.count.saturating_add(EMPTY)).filter_map(|cell| table.at(cell));
+        let mut found: Vec<_> =
+            entries.filter(|(name, value)| is_shown(name, value)).take(self.count).collect();
         found.retain(|(name, _)| self.pattern.is_none_or(|pattern| glob::fits(pattern, name)));
-        (if next >= table.end() { 0 } else { next }, found)
+        (cells.next().map_or(0, |cell| cell as usize), found)
     }
 }
 
@@ -161,7 +162,7 @@ pub(super) fn scan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     let is_shown = |name: &[u8]| store.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
-    let (next, mut found) = scan.page(store.keys.table(), |name, _| is_shown(name));
+    let (next, mut found) = scan.page(store.keys.table(), store.cells_here(), |name, _| is_shown(name));
     if let Some(wanted) = scan.kind {
         found.retain(|(name, _)| {
             store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
@@ -220,14 +221,15 @@ fn encoding(store: &Store, content: Content<'_>) -> &'static str {
     if let Some(part) = content.shown_part() {
         return part.encoding(&store.lives);
     }
-    match content.shown(&store.lives).to_bytes() {
-        Some(text) if crate::number::parse_integer(&text).is_some() => "int",
-        Some(text) if text.len() <= 44 => "embstr",
-        _ => "raw",
+    match content.text(&store.lives).filter(|text| text.len() <= 44) {
+        Some(text) if crate::number::parse_integer(&text.get(0..text.len())).is_some() => "int",
+        Some(_) => "embstr",
+        None => "raw",
     }
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of all names and values.
+/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
+/// `SAMPLES 0`, and in a small key, all of them count.
 pub(super) fn memory(
     store: &mut Store,
     arguments: Arguments<'_>,
@@ -236,9 +238,13 @@ pub(super) fn memory(
     if !is(arguments[0], "usage") {
         return Err(Failure::unknown_subcommand("MEMORY", arguments[0]));
     }
-    let key = match arguments {
-        [_, key] => key,
-        [_, key, word, count] if is(word, "samples") => integer(count).map(|_| key)?,
+    let (key, samples) = match arguments {
+        [_, key] => (key, ENTRIES),
+        [_, key, word, count] if is(word, "samples") => match usize::try_from(integer(count)?) {
+            Ok(0) => (key, usize::MAX),
+            Ok(samples) => (key, samples.max(ENTRIES)),
+            Err(_) => return Err(Failure::SYNTAX),
+        },
         [_] => return Err(Failure::wrong_number("memory|usage")),
         _ => return Err(Failure::SYNTAX),
     };
@@ -247,8 +253,8 @@ pub(super) fn memory(
         return Ok(());
     };
     let size = match content.shown_part() {
-        Some(part) => part.memory(&store.lives),
-        None => content.shown(&store.lives).to_bytes().map_or(0, |value| value.len()),
+        Some(part) => part.memory(&store.lives, samples),
+        None => content.text(&store.lives).map_or(0, |text| text.len()),
     };
     integer_of(ENTRY + key.len() + size, out);
     Ok(())
@@ -268,8 +274,16 @@ enum Value {
 impl Plain {
     pub(super) fn of(store: &Store, key: &[u8]) -> Option<Self> {
         let content = store.get(key)?;
-        let value = match content.to_object().shown_part() {
-            Some(part) => Value::Other(part.clone()),
+        let part = match content {
+            Content::Tallies(_) => None,
+            Content::Hash(fields) => Some(fields.clone().into_any()),
+            Content::Set(members) => Some(members.clone().into_any()),
+            Content::Scores(scores) => Some(scores.clone().into_any()),
+            Content::List(list) => Some(list.clone().into_any()),
+            Content::Object(object) => object.shown_part().cloned(),
+        };
+        let value = match part {
+            Some(part) => Value::Other(part),
             None => Value::String(content.shown(&store.lives).to_bytes()?.into_owned()),
         };
         Some(Self { value, deadline: content.deadline() })
@@ -288,6 +302,11 @@ impl Plain {
     }
 }
 
+/// Replaces the content of a key with that of another one. Returns false if that one has none.
+pub(super) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
+    Plain::of(store, from).map(|content| content.write_to(store, to)).is_some()
+}
+
 /// Removes the content of a key, so that new content can follow.
 pub(super) fn empty(store: &mut Store, key: &[u8]) {
     if store.keys.table().find(key).is_some() {
@@ -301,9 +320,8 @@ pub(super) fn rename(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let content = Plain::of(store, arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
-    if arguments[0] != arguments[1] {
-        content.write_to(store, arguments[1]);
+    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    if arguments[0] != arguments[1] && copy_key(store, arguments[0], arguments[1]) {
         store.clear(arguments[0]);
     }
     out.status("OK");
@@ -315,10 +333,9 @@ pub(super) fn renamenx(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let content = Plain::of(store, arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
     let free = store.get(arguments[1]).is_none();
-    if free {
-        content.write_to(store, arguments[1]);
+    if free && copy_key(store, arguments[0], arguments[1]) {
         store.clear(arguments[0]);
     }
     out.integer(i64::from(free));
@@ -341,12 +358,8 @@ pub(super) fn copy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     if arguments[0] == to {
         return Err(SAME);
     }
-    let content = Plain::of(store, arguments[0]);
     let allowed = replaces || store.get(&to).is_none();
-    if let Some(content) = content.as_ref().filter(|_| allowed) {
-        content.write_to(store, &to);
-    }
-    out.integer(i64::from(content.is_some() && allowed));
+    out.integer(i64::from(allowed && copy_key(store, arguments[0], &to)));
     Ok(())
 }
 

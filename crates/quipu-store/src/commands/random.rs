@@ -2,28 +2,41 @@
 
 use std::collections::BTreeSet;
 
-use super::sets::{random_count, some_of};
-use super::{Arguments, Failure, is};
+use super::{Arguments, Failure, integer, is};
 use crate::Output;
 
-/// Returns the positions of random entries: at most `count` distinct ones, or, if `count` is negative, that many with repetitions.
-fn some(len: usize, count: i64, rng: &mut fastrand::Rng) -> Vec<usize> {
-    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-    if count < 0 {
-        return (0..if len > 0 { wanted } else { 0 }).map(|_| rng.usize(..len)).collect();
-    }
-    if wanted < len / 3 {
+/// Most random entries with repetitions that a client may request.
+const REPETITIONS: i64 = 10_000_000;
+
+/// Returns at most `count` distinct random indexes below `len`.
+pub(super) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng) -> Vec<usize> {
+    if count < len / 3 {
         let mut chosen = BTreeSet::new();
-        while chosen.len() < wanted {
+        while chosen.len() < count {
             chosen.insert(rng.usize(..len));
         }
         return chosen.into_iter().collect();
     }
-    some_of(&(0..len).collect::<Vec<_>>(), count, rng)
+    let mut chosen: Vec<_> = (0..len).collect();
+    rng.shuffle(&mut chosen);
+    chosen.truncate(count);
+    chosen
 }
 
-/// The options of `HRANDFIELD` and `ZRANDMEMBER`.
+/// Parses the number of random entries that a client requests.
+fn random_count(text: &[u8]) -> Result<i64, Failure> {
+    match integer(text)? {
+        count if count >= -REPETITIONS => Ok(count),
+        i64::MIN => Err(Failure::new(
+            "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+        )),
+        _ => Err(Failure::new("ERR value is out of range")),
+    }
+}
+
+/// The options of `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`.
 pub(super) struct Random {
+    /// The number of distinct entries, or, if it is negative, of entries with repetitions.
     count: Option<i64>,
     with_values: bool,
 }
@@ -43,7 +56,7 @@ impl Random {
         Ok(Self { count, with_values })
     }
 
-    /// Replies with some of `len` entries. `entry` returns the one at a position, and `write` writes its value.
+    /// Replies with some of `len` entries. `entry` returns the one at an index, and `write` writes its value.
     pub(super) fn reply<'a, V>(
         &self,
         len: usize,
@@ -52,18 +65,24 @@ impl Random {
         write: impl Fn(V, &mut dyn Output),
         out: &mut dyn Output,
     ) {
-        let chosen = some(len, self.count.unwrap_or(1), rng);
-        match self.count {
-            None => {
-                return super::ok_or_null(
-                    chosen.first().and_then(|at| entry(*at)).map(|(name, _)| name),
-                    out,
-                );
-            }
-            Some(_) if self.with_values => out.pairs(chosen.len()),
-            Some(_) => out.array(chosen.len()),
+        let Some(count) = self.count else {
+            let chosen = if len == 0 { None } else { entry(rng.usize(..len)) };
+            return super::ok_or_null(chosen.map(|(name, _)| name), out);
+        };
+        let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+        // Repetitions are not bounded by the key, so they are drawn while the reply is written.
+        let distinct = if count < 0 { Vec::new() } else { distinct_indexes(len, wanted, rng) };
+        let repeated = if count < 0 && len > 0 { wanted } else { 0 };
+        if self.with_values {
+            out.pairs(distinct.len() + repeated);
+        } else {
+            out.array(distinct.len() + repeated);
         }
-        for (name, value) in chosen.into_iter().filter_map(entry) {
+        let indexes = distinct.into_iter().chain((0..repeated).map(|_| rng.usize(..len)));
+        for (name, value) in indexes.filter_map(entry) {
+            if out.is_full() {
+                return;
+            }
             if self.with_values {
                 out.pair();
             }

@@ -286,7 +286,7 @@ pub(super) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut
     let random = Random::parse(&arguments[1..], "withscores")?;
     let mut rng = store.rng.clone();
     let set = store.scores(arguments[0])?;
-    let entry = |rank| set?.range(rank..rank + 1).next();
+    let entry = |index| set?.nth(index);
     random.reply(set.map_or(0, Scores::len), &mut rng, entry, |score, out| out.double(score), out);
     store.rng = rng;
     Ok(())
@@ -298,8 +298,12 @@ pub(super) fn zscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
+        // The table can have many members without a score. A scan that began while the set was large gets all members, too.
+        Some((set, Some(_))) if set.is_small() => {
+            (0, scan.restarted().all(set.range(0..usize::MAX), |(member, _)| member))
+        }
         Some((_, Some(table))) => {
-            let (next, found) = scan.page(table, |_, entry| entry.score().is_some());
+            let (next, found) = scan.page(table, table.cells(), |_, entry| entry.score().is_some());
             let found = found.into_iter().filter_map(|(member, entry)| Some((member, entry.score()?)));
             (next, found.collect())
         }

@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::keys::{Scan, Scanned};
+use super::random::{Random, distinct_indexes};
 use super::{Arguments, Failure, integer, is};
 use crate::types::Members;
 use crate::{Output, Store};
+
+/// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
+pub(super) const SMALLER: usize = 8;
 
 impl Store {
     fn members(&self, key: &[u8]) -> Result<Option<&Members>, Failure> {
@@ -123,7 +127,7 @@ pub(super) fn sscan(
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.names(), |name| name)),
         Some((_, Some(table))) => {
-            let (next, found) = scan.page(table, |_, _| true);
+            let (next, found) = scan.page(table, table.cells(), |_, _| true);
             (next, found.into_iter().map(|(member, _)| member).collect())
         }
     };
@@ -143,21 +147,11 @@ pub(super) fn srandmember(
 ) -> Result<(), Failure> {
     let mut rng = store.rng.clone();
     let set = store.members(arguments[0])?;
-    match &arguments[1..] {
-        [] => {
-            let chosen = set.map_or_else(Vec::new, |set| some_members(set, 1, &mut rng));
-            super::ok_or_null(chosen.first().copied(), out);
-        }
-        [count] => {
-            let count = random_count(count)?;
-            let chosen = set.map_or_else(Vec::new, |set| some_members(set, count, &mut rng));
-            out.array(chosen.len());
-            for member in chosen {
-                out.bulk(member);
-            }
-        }
-        _ => return Err(Failure::SYNTAX),
+    if arguments.len() > 2 {
+        return Err(Failure::SYNTAX);
     }
+    let entry = |index| Some((set?.nth(index)?, ()));
+    Random::parse(&arguments[1..], "")?.reply(set.map_or(0, Members::len), &mut rng, entry, |(), _| {}, out);
     store.rng = rng;
     Ok(())
 }
@@ -165,13 +159,14 @@ pub(super) fn srandmember(
 pub(super) fn spop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     let count = match &arguments[1..] {
         [] => None,
-        [count] => Some(positive(count)?),
+        [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
         _ => return Err(Failure::SYNTAX),
     };
     let mut rng = store.rng.clone();
     let key = arguments[0];
     let taken: Vec<Vec<u8>> = store.members(key)?.map_or_else(Vec::new, |set| {
-        some_members(set, count.unwrap_or(1), &mut rng).into_iter().map(<[u8]>::to_vec).collect()
+        let indexes = distinct_indexes(set.len(), count.unwrap_or(1), &mut rng);
+        indexes.into_iter().filter_map(|index| set.nth(index)).map(<[u8]>::to_vec).collect()
     });
     store.rng = rng;
     if !taken.is_empty() {
@@ -186,51 +181,6 @@ pub(super) fn spop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         super::ok_or_null(taken.first().map(Vec::as_slice), out);
     }
     Ok(())
-}
-
-/// Most random entries with repetitions that a client may request.
-const REPETITIONS: i64 = 10_000_000;
-
-/// Parses the number of random entries that a client requests.
-pub(super) fn random_count(text: &[u8]) -> Result<i64, Failure> {
-    match integer(text)? {
-        count if count >= -REPETITIONS => Ok(count),
-        i64::MIN => Err(Failure::new(
-            "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-        )),
-        _ => Err(Failure::new("ERR value is out of range")),
-    }
-}
-
-/// Returns random entries: at most `count` distinct ones, or, if `count` is negative, that many with repetitions.
-pub(super) fn some_of<T: Copy>(all: &[T], count: i64, rng: &mut fastrand::Rng) -> Vec<T> {
-    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-    if count < 0 {
-        return (0..wanted).map_while(|_| rng.choice(all).copied()).collect();
-    }
-    let mut chosen = all.to_vec();
-    rng.shuffle(&mut chosen);
-    chosen.truncate(wanted);
-    chosen
-}
-
-/// Returns random members in the same way. A few members of a large set take little time.
-fn some_members<'a>(set: &'a Members, count: i64, rng: &mut fastrand::Rng) -> Vec<&'a [u8]> {
-    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
-    let Some(table) = set.table().filter(|table| count < 0 || wanted < table.len() / 3) else {
-        return some_of(&set.names().collect::<Vec<_>>(), count, rng);
-    };
-    let mut cells = Vec::new();
-    if count < 0 {
-        cells.extend((0..wanted).map_while(|_| table.random(rng)));
-    } else {
-        let mut distinct = BTreeSet::new();
-        while distinct.len() < wanted {
-            distinct.extend(table.random(rng));
-        }
-        cells.extend(distinct);
-    }
-    cells.iter().filter_map(|cell| Some(table.at(*cell)?.0)).collect()
 }
 
 /// Combines sets. The result is sorted.
@@ -250,22 +200,29 @@ fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>, Failure>
 }
 
 fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>, Failure> {
-    let mut sets = Vec::new();
-    for key in keys {
-        sets.push(store.members(key)?);
-    }
-    let Some(sets) = sets.into_iter().collect::<Option<Vec<_>>>() else { return Ok(Vec::new()) };
-    let mut common = names(sets.iter().copied().min_by_key(|set| set.len()));
-    common.retain(|member| sets.iter().all(|set| set.contains(member)));
-    Ok(distinct(common))
+    Ok(distinct(common(store, keys)?.collect()))
+}
+
+/// Returns the members that all sets have. Each is searched when the iterator reaches it.
+fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>, Failure> {
+    let sets = keys.iter().map(|key| store.members(key)).collect::<Result<Vec<_>, _>>()?;
+    let sets: Vec<_> = sets.into_iter().collect::<Option<_>>().unwrap_or_default();
+    let smallest = sets.iter().copied().min_by_key(|set| set.len());
+    let members = smallest.into_iter().flat_map(Members::names);
+    Ok(members.filter(move |member| sets.iter().all(|set| set.contains(member))))
 }
 
 fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>, Failure> {
-    let mut difference = names(store.members(keys[0])?);
+    let (mut difference, mut removed) = (names(store.members(keys[0])?), BTreeSet::new());
     for key in &keys[1..] {
-        let other = store.members(key)?;
-        difference.retain(|member| other.is_none_or(|other| !other.contains(member)));
+        // Each key costs time in proportion to its own size at most.
+        match store.members(key)? {
+            Some(other) if other.len() < difference.len() / SMALLER => removed.extend(other.names()),
+            Some(other) => difference.retain(|member| !other.contains(member)),
+            None => {}
+        }
     }
+    difference.retain(|member| !removed.contains(member));
     Ok(distinct(difference))
 }
 
@@ -362,8 +319,7 @@ pub(super) fn sintercard(
         }
         _ => return Err(Failure::SYNTAX),
     };
-    let common = intersection(store, keys)?.len();
-    integer_of(if limit == 0 { common } else { common.min(limit) }, out);
+    integer_of(common(store, keys)?.take(if limit == 0 { usize::MAX } else { limit }).count(), out);
     Ok(())
 }
 

@@ -2,14 +2,23 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use super::scores::float;
 use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is, ok_or_null};
-use crate::types::{Kind, List, Members, Scores};
+use crate::content::Content;
+use crate::types::{ENTRY, Kind, List, Members, Scores};
+use crate::value::LONGEST;
 use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
+
+/// Most bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
+const MAX_COPIED: usize = LONGEST;
+
+const TOO_LARGE: Failure =
+    Failure::new("ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len");
 
 /// The options of `SORT`.
 struct Sort<'a> {
@@ -58,45 +67,64 @@ impl<'a> Sort<'a> {
         Ok(sort)
     }
 
-    /// Returns the parts of the reply.
-    fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<Option<Cow<'b, [u8]>>>> {
-        let (mut elements, is_ordered) = elements(store, key)?;
+    /// Returns the selected elements in their order.
+    fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
         let by = self.by.filter(|pattern| pattern.contains(&b'*'));
         let keeps_order = self.by.is_some() && by.is_none();
-        if !(keeps_order && is_ordered) {
-            elements = sorted(store, elements, by, self.is_alphabetic || keeps_order, self.is_descending)?;
-        } else if self.is_descending {
-            elements.reverse();
-        }
         let from = usize::try_from(self.limit.0).unwrap_or(0);
         let count = usize::try_from(self.limit.1).unwrap_or(usize::MAX);
-        let elements = elements.into_iter().skip(from).take(count);
-        if self.gets.is_empty() {
-            return Ok(elements.map(Some).collect());
+        let Some(content) = store.get(key) else { return Ok(Vec::new()) };
+        if keeps_order && content.kind() != Some(Kind::Set) {
+            let mut elements = elements(content, |len| {
+                let (from, until) = (from.min(len), from.saturating_add(count).min(len));
+                if self.is_descending { len - until..len - from } else { from..until }
+            })?;
+            if self.is_descending {
+                elements.reverse();
+            }
+            return Ok(elements);
         }
-        let mut values = Vec::new();
-        for element in elements {
-            values.extend(self.gets.iter().map(|pattern| find(store, pattern, &element)));
+        let elements = elements(content, |len| 0..len)?;
+        let elements = sorted(store, elements, by, self.is_alphabetic || keeps_order, self.is_descending)?;
+        Ok(elements.into_iter().skip(from).take(count).collect())
+    }
+
+    /// Returns the parts of the result. Each is looked up when the iterator reaches it.
+    fn parts<'b>(
+        &self,
+        store: &'b Store,
+        elements: &[&'b [u8]],
+    ) -> impl Iterator<Item = Option<Cow<'b, [u8]>>> {
+        elements.iter().flat_map(move |element| {
+            let own = self.gets.is_empty().then_some(Some(Cow::Borrowed(*element)));
+            own.into_iter().chain(self.gets.iter().map(move |pattern| find(store, pattern, element)))
+        })
+    }
+
+    /// Replies with the result.
+    fn write(&self, store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
+        let elements = self.run(store, key)?;
+        out.array(elements.len().saturating_mul(self.gets.len().max(1)));
+        for part in self.parts(store, &elements) {
+            if out.is_full() {
+                break;
+            }
+            ok_or_null(part.as_deref(), out);
         }
-        Ok(values)
+        Ok(())
     }
 }
 
-/// Returns the elements under a key, and whether they have an order.
-fn elements<'a>(store: &'a Store, key: &[u8]) -> Result<(Vec<Cow<'a, [u8]>>, bool)> {
-    let Some(content) = store.get(key) else { return Ok((Vec::new(), true)) };
+/// Returns the elements of a key. `indexes` selects some of a list or a sorted set, by its length.
+fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
     match content.kind() {
-        Some(Kind::Set) => {
-            let members = content.part().into_iter().flat_map(Members::names);
-            Ok((members.map(Cow::Borrowed).collect(), false))
-        }
+        Some(Kind::Set) => Ok(content.part().into_iter().flat_map(Members::names).collect()),
         Some(Kind::Scores) => {
-            let members = content.part().into_iter().flat_map(|scores: &Scores| scores.range(0..usize::MAX));
-            Ok((members.map(|(member, _)| Cow::Borrowed(member)).collect(), true))
+            let members = content.part().into_iter().flat_map(|set: &Scores| set.range(indexes(set.len())));
+            Ok(members.map(|(member, _)| member).collect())
         }
         Some(Kind::List) => {
-            let elements = content.part().into_iter().flat_map(|list: &List| list.range(0..usize::MAX));
-            Ok((elements.map(Cow::Borrowed).collect(), true))
+            Ok(content.part().into_iter().flat_map(|list: &List| list.range(indexes(list.len()))).collect())
         }
         _ => Err(Failure::WRONG_TYPE),
     }
@@ -111,15 +139,19 @@ enum Weight<'a> {
 
 fn sorted<'a>(
     store: &'a Store,
-    elements: Vec<Cow<'a, [u8]>>,
+    elements: Vec<&'a [u8]>,
     by: Option<&[u8]>,
     is_alphabetic: bool,
     is_descending: bool,
-) -> Result<Vec<Cow<'a, [u8]>>> {
-    let mut weighed = Vec::with_capacity(elements.len());
+) -> Result<Vec<&'a [u8]>> {
+    let (mut weighed, mut copied) = (Vec::with_capacity(elements.len()), 0);
     for element in elements {
-        let value = by.map_or_else(|| Some(element.clone()), |pattern| find(store, pattern, &element));
+        let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, pattern, element));
         let weight = if is_alphabetic {
+            copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
+            if copied > MAX_COPIED {
+                return Err(TOO_LARGE);
+            }
             Weight::Text(value)
         } else {
             Weight::Number(value.map_or(Ok(0.0), |value| number(&value))?)
@@ -128,7 +160,7 @@ fn sorted<'a>(
     }
     weighed.sort_by(|one, other| {
         let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
-        let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(&other.1)) };
+        let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(other.1)) };
         if is_descending { order.reverse() } else { order }
     });
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
@@ -180,12 +212,14 @@ pub(super) fn target(arguments: &[&[u8]]) -> Option<usize> {
 
 pub(super) fn sort(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let sort = Sort::parse(&arguments[1..], true)?;
-    let parts = sort.run(store, arguments[0])?;
-    let Some(target) = sort.target else {
-        write(&parts, out);
-        return Ok(());
-    };
-    let values: Vec<_> = parts.into_iter().map(|part| part.unwrap_or_default().into_owned()).collect();
+    let Some(target) = sort.target else { return sort.write(store, arguments[0], out) };
+    let elements = sort.run(store, arguments[0])?;
+    if !sort.gets.is_empty() {
+        let mut sizes = sort.parts(store, &elements).map(|part| ENTRY + part.map_or(0, |part| part.len()));
+        sizes.try_fold(MAX_COPIED, usize::checked_sub).ok_or(TOO_LARGE)?;
+    }
+    let values: Vec<_> =
+        sort.parts(store, &elements).map(|part| part.unwrap_or_default().into_owned()).collect();
     if store.keys.table().find(target).is_some() {
         store.clear(target);
     }
@@ -197,14 +231,5 @@ pub(super) fn sort(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 }
 
 pub(super) fn sort_ro(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let parts = Sort::parse(&arguments[1..], false)?.run(store, arguments[0])?;
-    write(&parts, out);
-    Ok(())
-}
-
-fn write(parts: &[Option<Cow<'_, [u8]>>], out: &mut dyn Output) {
-    out.array(parts.len());
-    for part in parts {
-        ok_or_null(part.as_deref(), out);
-    }
+    Sort::parse(&arguments[1..], false)?.write(store, arguments[0], out)
 }

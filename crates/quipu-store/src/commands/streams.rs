@@ -135,21 +135,19 @@ impl<'a> Options<'a> {
 /// Removes the oldest entries that are too many, and returns their number.
 fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     let Some(stream) = store.stream(key)? else { return Ok(0) };
-    let mut surplus = match trim.limit {
-        Limit::Length(most) => stream.len().saturating_sub(most),
-        Limit::First(id) => stream.index_of(id),
+    let node = store.stream_node;
+    let most = match trim.most.unwrap_or(node.saturating_mul(NODES)) {
+        most @ 1.. if trim.is_about => most,
+        _ => usize::MAX,
     };
-    if trim.is_about {
-        let node = store.stream_node;
-        surplus = surplus.min(match trim.most.unwrap_or(node.saturating_mul(NODES)) {
-            0 => usize::MAX,
-            most => most,
-        });
-        if surplus < stream.len() {
-            // A part of the first node can be gone.
-            let before = usize::try_from(stream.history().0).unwrap_or(0).saturating_sub(stream.len()) % node;
-            surplus = ((before + surplus) / node * node).saturating_sub(before);
-        }
+    let mut surplus = match trim.limit {
+        Limit::Length(length) => stream.len().saturating_sub(length).min(most),
+        Limit::First(id) => stream.count_before(id, most),
+    };
+    if trim.is_about && surplus < stream.len() {
+        // A part of the first node can be gone.
+        let before = usize::try_from(stream.history().0).unwrap_or(0).saturating_sub(stream.len()) % node;
+        surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
         store.cut_entries(key, vec![(Id::MIN, Some(last))]);

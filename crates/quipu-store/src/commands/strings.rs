@@ -3,13 +3,15 @@
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use super::expiry::{MILLIS, MILLIS_AT, SECONDS, SECONDS_AT, Unit};
 use super::sets::integer_of;
 use super::{Arguments, Failure, integer, is, ok_or_null};
 use crate::content::Content;
+use crate::scalar::Text;
 use crate::tally::Packed;
-use crate::types::Shares;
+use crate::types::{Kind, Shares};
 use crate::value::LONGEST;
 use crate::{Output, Store};
 
@@ -21,6 +23,19 @@ impl Store {
                 Ok(Some(Cow::Owned(sketch.to_bytes())))
             }
             string => string,
+        }
+    }
+
+    /// Returns the string under a key, for readers of its length or of a part.
+    pub(super) fn text(&self, key: &[u8]) -> Result<Option<Text<'_>>, Failure> {
+        Ok(self.of_kind(key, Kind::String)?.and_then(|content| content.text(&self.lives)))
+    }
+
+    /// Does the same, also for a `HyperLogLog`. A missing key has an empty string.
+    fn text_or_sketch(&self, key: &[u8]) -> Result<Text<'_>, Failure> {
+        match self.text(key) {
+            Ok(text) => Ok(text.unwrap_or_default()),
+            Err(_) => Ok(Text::Whole(self.string_or_sketch(key)?.unwrap_or_default())),
         }
     }
 
@@ -46,6 +61,9 @@ pub(super) fn get(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Out
 pub(super) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
     out.array(arguments.len());
     for key in arguments {
+        if out.is_full() {
+            break;
+        }
         if store.write_string(key, out).is_err() {
             out.null();
         }
@@ -58,7 +76,7 @@ pub(super) fn strlen(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    integer_of(store.string_or_sketch(arguments[0])?.map_or(0, |value| value.len()), out);
+    integer_of(store.text_or_sketch(arguments[0])?.len(), out);
     Ok(())
 }
 
@@ -281,7 +299,7 @@ pub(super) fn append(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let length = store.string(arguments[0])?.map_or(0, |value| value.len());
+    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
     if length + arguments[1].len() > LONGEST {
         return Err(Failure::TOO_LONG);
     }
@@ -296,7 +314,7 @@ pub(super) fn setrange(
 ) -> Result<(), Failure> {
     let offset = integer(arguments[1])?;
     let offset = usize::try_from(offset).map_err(|_| Failure::new("ERR offset is out of range"))?;
-    let length = store.string(arguments[0])?.map_or(0, |value| value.len());
+    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
     if arguments[2].is_empty() {
         integer_of(length, out);
         return Ok(());
@@ -312,21 +330,21 @@ pub(super) fn getrange(
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
     let (start, end) = (integer(arguments[1])?, integer(arguments[2])?);
-    let value = store.string_or_sketch(arguments[0])?.unwrap_or_default();
-    out.bulk(part(&value, start, end));
+    let text = store.text_or_sketch(arguments[0])?;
+    out.bulk(&text.get(part(text.len(), start, end)));
     Ok(())
 }
 
 /// Returns the bytes from `start` to `end`, inclusive. Negative positions count from the end.
-fn part(value: &[u8], start: i64, end: i64) -> &[u8] {
-    let length = i64::try_from(value.len()).unwrap_or(i64::MAX);
+fn part(length: usize, start: i64, end: i64) -> Range<usize> {
+    let length = i64::try_from(length).unwrap_or(i64::MAX);
     if start < 0 && end < 0 && start > end {
-        return &[];
+        return 0..0;
     }
     let cell = |index: i64| if index < 0 { (length + index).max(0) } else { index };
     let (start, end) = (cell(start), cell(end).min(length - 1));
     match (usize::try_from(start), usize::try_from(end)) {
-        (Ok(start), Ok(end)) if start <= end => &value[start..=end],
-        _ => &[],
+        (Ok(start), Ok(end)) if start <= end => start..end + 1,
+        _ => 0..0,
     }
 }

@@ -3,11 +3,11 @@
 #![expect(clippy::similar_names, reason = "a store has scores")]
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::ranges::write_members;
 use super::scores::float;
-use super::sets::integer_of;
+use super::sets::{SMALLER, integer_of};
 use super::{Arguments, Failure, integer, is};
 use crate::types::{Kind, Members, Scores};
 use crate::{Output, Store, lean};
@@ -55,11 +55,11 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn members(self) -> Vec<(&'a [u8], f64)> {
+    fn members(self) -> Box<dyn Iterator<Item = (&'a [u8], f64)> + 'a> {
         match self {
-            Self::None => Vec::new(),
-            Self::Set(set) => set.names().map(|name| (name, 1.0)).collect(),
-            Self::Sorted(set) => set.range(0..usize::MAX).collect(),
+            Self::None => Box::new(std::iter::empty()),
+            Self::Set(set) => Box::new(set.names().map(|name| (name, 1.0))),
+            Self::Sorted(set) => Box::new(set.range(0..usize::MAX)),
         }
     }
 }
@@ -152,7 +152,7 @@ fn combine<'a>(
     }
     let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
     let weighted = |(source, weight): (Source<'a>, f64)| {
-        source.members().into_iter().map(move |(member, score)| (member, number(score * weight)))
+        source.members().map(move |(member, score)| (member, number(score * weight)))
     };
     let (first, others) = sources.split_first().ok_or(Failure::SYNTAX)?;
     match operation {
@@ -165,15 +165,27 @@ fn combine<'a>(
             }
         }
         Operation::Intersection => {
-            scores.extend(weighted(*first).filter_map(|(member, score)| {
+            let common = weighted(*first).filter_map(|(member, score)| {
                 let mut more =
                     others.iter().map(|(other, weight)| Some(number(other.score(member)? * weight)));
                 let score = more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
-            }));
+            });
+            scores.extend(common.take(if options.limit == 0 { usize::MAX } else { options.limit }));
         }
         Operation::Difference => {
-            let is_elsewhere = |member: &[u8]| others.iter().any(|(other, _)| other.score(member).is_some());
+            // Each key costs time in proportion to its own size at most.
+            let (mut removed, mut large, len) = (BTreeSet::new(), Vec::new(), first.0.len());
+            for (other, _) in others {
+                if other.len() < len / SMALLER {
+                    removed.extend(other.members().map(|(member, _)| member));
+                } else {
+                    large.push(other);
+                }
+            }
+            let is_elsewhere = |member: &[u8]| {
+                removed.contains(member) || large.iter().any(|other| other.score(member).is_some())
+            };
             scores.extend(weighted(*first).filter(|(member, _)| !is_elsewhere(member)));
         }
     }
@@ -208,7 +220,7 @@ pub(super) fn keep(
 }
 
 pub(super) fn zintercard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (members, options) = combine(store, "zintercard", arguments, Operation::Intersection, (false, true))?;
-    integer_of(if options.limit == 0 { members.len() } else { members.len().min(options.limit) }, out);
+    let (members, _) = combine(store, "zintercard", arguments, Operation::Intersection, (false, true))?;
+    integer_of(members.len(), out);
     Ok(())
 }

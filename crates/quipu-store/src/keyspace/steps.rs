@@ -32,7 +32,7 @@ impl Keyspace {
             Packed::new(Tally { first: Dot::PENDING, last, total: by })
         };
         let Some(cell) = self.find(key) else {
-            let cell = self.table.insert(key, Short::Here(new()?));
+            let cell = self.insert(key, Short::Here(new()?));
             self.count_of(key).alive += 1;
             self.pending.push((cell, 0));
             return Some(by);
@@ -191,7 +191,7 @@ impl Keyspace {
         let Some(cell) = self.find(step.key) else {
             // Otherwise the beginning of the sum was removed.
             if step.before == 0 {
-                self.table.insert(step.key, Short::Here(new));
+                self.insert(step.key, Short::Here(new));
                 self.count_of(step.key).alive += 1;
             }
             return (step.before == 0).then_some(());

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -137,18 +138,28 @@ impl Bits {
 
     /// Returns the string on a written value.
     pub(super) fn on(&self, write: Option<&Write>) -> Cow<'_, [u8]> {
-        if write.is_none() && self.recent() == 0 {
-            return Cow::Borrowed(&self.old);
-        }
-        let mut string = write.map_or_else(Vec::new, |write| write.value.bytes().to_vec());
+        self.part_on(write, 0..self.length_on(write))
+    }
+
+    /// Returns some bytes of that string. They must not go beyond its end.
+    fn part_on(&self, write: Option<&Write>, bytes: Range<usize>) -> Cow<'_, [u8]> {
+        let old = within(&self.old, &bytes);
+        let Some(first) =
+            u32::try_from(8 * bytes.start as u64).ok().filter(|_| write.is_some() || self.recent() > 0)
+        else {
+            return Cow::Borrowed(old);
+        };
+        let mut part = write.map_or_else(Vec::new, |write| within(write.value.bytes(), &bytes).to_vec());
+        part.resize(bytes.len(), 0);
+        let is_within = |at: &u32| byte(*at) < bytes.end;
         if let Some(write) = write {
-            let zeros = self.zeros.range((write.dot, 0)..=(write.dot, u32::MAX));
-            zeros.for_each(|(_, at)| put(&mut string, *at, false));
+            let zeros = self.zeros.range((write.dot, first)..=(write.dot, u32::MAX)).map(|(_, at)| *at);
+            zeros.take_while(is_within).for_each(|at| put(&mut part, at - first, false));
         }
-        string.resize(self.length_on(write), 0);
-        string.iter_mut().zip(&self.old).for_each(|(byte, old)| *byte |= old);
-        self.ones.iter().for_each(|(at, _)| put(&mut string, *at, true));
-        Cow::Owned(string)
+        part.iter_mut().zip(old).for_each(|(byte, old)| *byte |= old);
+        let ones = self.ones.range((first, Dot::MIN)..).map(|(at, _)| *at);
+        ones.take_while(is_within).for_each(|at| put(&mut part, at - first, true));
+        Cow::Owned(part)
     }
 
     /// Returns true if `test` is true for the last change. The bits are as old as that one.
@@ -179,6 +190,37 @@ impl Bits {
             *list = list.iter().map(|(at, dot)| (*at, name(*dot))).collect();
         }
         self.zeros = self.zeros.iter().map(|(dot, at)| (name(*dot), *at)).collect();
+    }
+}
+
+/// A string of which a part can be read without building the whole.
+pub(crate) enum Text<'a> {
+    Whole(Cow<'a, [u8]>),
+    /// Changed bits on a written value.
+    Changed(&'a Bits, Option<&'a Write>),
+}
+
+impl Default for Text<'_> {
+    fn default() -> Self {
+        Self::Whole(Cow::default())
+    }
+}
+
+impl Text<'_> {
+    /// Number of bytes.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Whole(string) => string.len(),
+            Self::Changed(bits, write) => bits.length_on(*write),
+        }
+    }
+
+    /// Returns the bytes in a range, as far as there are any.
+    pub(crate) fn get(&self, bytes: Range<usize>) -> Cow<'_, [u8]> {
+        match self {
+            Self::Whole(string) => Cow::Borrowed(within(string, &bytes)),
+            Self::Changed(bits, write) => bits.part_on(*write, bytes.start..bytes.end.min(self.len())),
+        }
     }
 }
 
@@ -215,6 +257,12 @@ impl Scalar {
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
+    /// Returns the string, if there are changed bits and no sum.
+    pub(crate) fn changed_text(&self, lives: &Lives) -> Option<Text<'_>> {
+        let bits = self.bits().filter(|_| !self.has_sums())?;
+        Some(Text::Changed(bits, self.latest(lives)))
+    }
+
     pub(super) fn bits(&self) -> Option<&Bits> {
         self.more.as_ref()?.bits.as_deref()
     }
@@ -232,6 +280,11 @@ impl Scalar {
             self.more.get_or_insert_default().bits = Some(Box::new(bits));
         }
     }
+}
+
+/// Returns the bytes of a string in a range, as far as there are any.
+fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
+    string.get(bytes.start..bytes.end.min(string.len())).unwrap_or_default()
 }
 
 const fn byte(at: u32) -> usize {

@@ -1,5 +1,7 @@
 //! `APPEND` and `SETRANGE`. Their frames have only the difference to the previous value.
 
+use std::borrow::Cow;
+
 use quipu_crdt::{NodeName, ReplicaId};
 use serde_bytes::Bytes;
 
@@ -25,6 +27,13 @@ impl Store {
     /// its deadline.
     pub(crate) fn write_part(&mut self, key: &[u8], from: usize, bytes: &[u8]) -> usize {
         self.refresh(key);
+        if self.format >= PATCHES && from > GAP && self.base_of(key).is_none() {
+            // A counter or a short bitmap becomes a written value first, so that no frame holds the zeros of the gap.
+            let before = self.string(key).ok().flatten().filter(|before| before.len() < from - GAP);
+            if let Some(before) = before.map(Cow::into_owned) {
+                self.write(key, &before, true);
+            }
+        }
         let before = self.string(key).ok().flatten().unwrap_or_default();
         let (end, length) = (before.len(), before.len().max(from + bytes.len()));
         if self.format < PATCHES || length - bytes.len() < SAVED || self.base_of(key).is_none() {

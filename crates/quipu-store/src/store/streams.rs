@@ -47,8 +47,7 @@ impl Store {
     /// Returns the numbers of entries and of consumers in the stream with a stored name, or zeros if there is none.
     pub fn stream_counts(&self, name: &[u8]) -> (usize, usize) {
         let stream = self.get(name).and_then(Content::part::<Stream>);
-        let consumers = |stream: &Stream| stream.groups().map(|group| group.consumers().len()).sum();
-        stream.map_or((0, 0), |stream| (stream.len(), consumers(stream)))
+        stream.map_or((0, 0), |stream| (stream.len(), stream.count_consumers()))
     }
 
     /// Returns the number of this life's latest change.

@@ -8,12 +8,12 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::either::Either;
-use super::{Block, COPIED, ENTRY, NoChange, Part};
+use super::{Block, COPIED, ENTRY, NoChange, Part, extrapolate};
 use crate::Store;
 use crate::change::{Change, FieldSum, SeenSum};
 use crate::lives::{Author, Dot, Life, Lives};
 use crate::scalar::{Scalar, Shown, Steps};
-use crate::table::Table;
+use crate::table::{Cells, Table};
 
 /// Most fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
 const SMALL: (usize, usize) = (512, 64);
@@ -29,7 +29,8 @@ pub(crate) enum Fields {
 #[derive(Clone)]
 pub(crate) struct Many {
     table: Table<Scalar>,
-    alive: usize,
+    /// The cells of the fields that have a value.
+    alive: Cells,
     /// Number of fields with steps.
     stepped: usize,
 }
@@ -77,7 +78,7 @@ impl Fields {
     /// Returns the table of the fields. If there is none yet, it is made.
     fn many_mut(&mut self, seed: u64) -> &mut Many {
         if let Self::Few(block) = self {
-            let mut many = Many { table: Table::new(seed), alive: 0, stepped: 0 };
+            let mut many = Many { table: Table::new(seed), alive: Cells::default(), stepped: 0 };
             block.iter().for_each(|(field, scalar)| many.change(field, |known| *known = scalar));
             *self = Self::Many(Box::new(many));
         }
@@ -142,7 +143,7 @@ impl Fields {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Few(block) => block.entries().count(),
-            Self::Many(many) => many.alive,
+            Self::Many(many) => many.alive.len(),
         }
     }
 
@@ -161,10 +162,30 @@ impl Fields {
         let all = match self {
             Self::Few(block) => Either::Few(block.entries().map(|entry| (entry.name, entry.shown()))),
             Self::Many(many) => {
-                Either::Many(many.table.iter().map(|(name, scalar)| (name, scalar.shown(lives))))
+                let fields = many.alive.from(0).filter_map(|cell| many.table.at(cell));
+                Either::Many(fields.map(|(name, scalar)| (name, scalar.shown(lives))))
             }
         };
         all.filter_map(|(name, shown)| Some((name, shown.to_bytes()?)))
+    }
+
+    /// Returns one of these pairs by its index.
+    pub(crate) fn nth(&self, index: usize, lives: &Lives) -> Option<(&[u8], Cow<'_, [u8]>)> {
+        let (name, shown) = match self {
+            Self::Few(block) => block.entries().nth(index).map(|entry| (entry.name, entry.shown()))?,
+            Self::Many(many) => {
+                many.table.at(many.alive.nth(index)?).map(|(name, scalar)| (name, scalar.shown(lives)))?
+            }
+        };
+        Some((name, shown.to_bytes()?))
+    }
+
+    /// Returns the table of the fields and the cells of those with a value, unless they are in a block.
+    pub(crate) fn alive(&self) -> Option<(&Table<Scalar>, &Cells)> {
+        match self {
+            Self::Few(_) => None,
+            Self::Many(many) => Some((&many.table, &many.alive)),
+        }
     }
 }
 
@@ -178,7 +199,11 @@ impl Many {
         let Some(scalar) = self.table.at_mut(cell) else { return };
         let (was_alive, was_stepped) = (scalar.is_alive(), scalar.has_steps());
         change(scalar);
-        self.alive = self.alive + usize::from(scalar.is_alive()) - usize::from(was_alive);
+        match (was_alive, scalar.is_alive()) {
+            (false, true) => self.alive.insert(cell),
+            (true, false) => self.alive.remove(cell),
+            _ => {}
+        }
         self.stepped = self.stepped + usize::from(scalar.has_steps()) - usize::from(was_stepped);
         if scalar.is_empty() {
             self.table.remove(cell);
@@ -258,7 +283,7 @@ impl Part for Fields {
     fn is_shown(&self) -> bool {
         match self {
             Self::Few(block) => !block.is_empty(),
-            Self::Many(many) => many.alive > 0,
+            Self::Many(many) => many.alive.len() > 0,
         }
     }
 
@@ -308,8 +333,9 @@ impl Part for Fields {
         if is_small { "listpack" } else { "hashtable" }
     }
 
-    fn memory(&self, lives: &Lives) -> usize {
-        self.pairs(lives).map(|(name, value)| 2 * ENTRY + name.len() + value.len()).sum()
+    fn memory(&self, lives: &Lives, samples: usize) -> usize {
+        let sizes = self.pairs(lives).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
+        extrapolate(self.len(), sizes.take(samples))
     }
 
     #[cfg(test)]

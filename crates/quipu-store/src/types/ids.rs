@@ -16,12 +16,12 @@ use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
 use super::{COPIED, ENTRY, Part};
+use crate::Store;
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Lives};
+use crate::lives::{Author, Dot, Life, Lives};
 use crate::number::Number;
 use crate::scalar::mark;
 use crate::table::Table;
-use crate::{Store, lean};
 
 /// Most ids of a key that are examined at a time.
 const EXAMINED: u32 = 10_000;
@@ -56,6 +56,8 @@ pub(crate) struct Ids {
     several: BTreeSet<u32>,
     /// The steps that do not count.
     excluded: BTreeMap<Dot, i64>,
+    /// Their sum for each life, so that a read need not add them up.
+    totals: BTreeMap<Life, Number>,
     /// The latest change of each life that a removal has taken.
     removed: Vec<Dot>,
     /// The next cell to examine, and the time at which all were examined.
@@ -88,10 +90,17 @@ impl Ids {
         self.table.get(id)?.first().map(|step| step.by)
     }
 
-    /// Returns the sum of the excluded steps for which `test` is true.
-    pub(crate) fn excluded(&self, test: impl Fn(Dot) -> bool) -> Number {
-        let excluded = self.excluded.iter().filter(|(dot, _)| test(**dot));
-        excluded.fold(Number::ZERO, |sum, (_, by)| sum.plus(&(*by).into()))
+    /// Returns the sum of the excluded steps that are part of the counter. `sum_of` returns the sum that contains a step.
+    pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
+        self.totals.iter().fold(Number::ZERO, |all, (life, total)| {
+            let steps = self.excluded.range(Dot::new(*life, 1)..=Dot::new(*life, Dot::PENDING));
+            let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
+            let (first, last) = (steps.clone().next().and_then(sum), steps.clone().next_back().and_then(sum));
+            if first.is_some() && first == last {
+                return all.plus(total);
+            }
+            steps.filter(|step| sum(*step).is_some()).fold(all, |all, (_, by)| all.plus(&(*by).into()))
+        })
     }
 
     /// Returns true if some steps do not count.
@@ -147,6 +156,23 @@ impl Ids {
             self.excluded.insert(dot, by);
             last = sum.map(|place| (dot, place));
         }
+        self.retain_excluded(|_, _| true);
+    }
+
+    /// Drops the excluded steps for which `keeps` is false, and adds up the others anew.
+    fn retain_excluded(&mut self, keeps: impl Fn(&Self, Dot) -> bool) {
+        self.totals.clear();
+        for (dot, by) in std::mem::take(&mut self.excluded) {
+            if keeps(self, dot) {
+                self.add_excluded(dot, by);
+            }
+        }
+    }
+
+    fn add_excluded(&mut self, dot: Dot, by: i64) {
+        let before = self.excluded.insert(dot, by).unwrap_or(0);
+        let total = self.totals.entry(dot.life()).or_insert(Number::ZERO);
+        *total = total.plus(&by.into()).minus(&before.into());
     }
 
     fn is_removed(&self, dot: Dot) -> bool {
@@ -160,7 +186,7 @@ impl Ids {
             steps.iter().copied().partition(|step| self.is_removed(step.dot));
         let others =
             there.iter().filter(|step| !removed.is_empty() || first.is_some_and(|first| first != step.dot));
-        self.excluded.extend(others.map(|step| (step.dot, step.by)));
+        others.for_each(|step| self.add_excluded(step.dot, step.by));
     }
 
     /// Adds steps of an id.
@@ -186,6 +212,7 @@ impl Part for Ids {
             table: Table::new(seed),
             several: BTreeSet::new(),
             excluded: BTreeMap::new(),
+            totals: BTreeMap::new(),
             removed: Vec::new(),
             examined: (0, 0),
         }
@@ -213,8 +240,7 @@ impl Part for Ids {
         let seen = (0..).zip(author.seen).filter(|(life, seen)| *life != author.dot.life() && **seen > 0);
         let seen = seen.map(|(life, seen)| Dot::new(life, *seen));
         seen.chain([author.dot]).for_each(|dot| mark(&mut self.removed, dot));
-        let excluded = std::mem::take(&mut self.excluded);
-        self.excluded = lean::collect(excluded.into_iter().filter(|(dot, _)| !self.is_removed(*dot)));
+        self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {
             self.exclude(cell, None);
         }
@@ -234,7 +260,7 @@ impl Part for Ids {
             std::mem::swap(self, &mut other);
         }
         other.table.iter().for_each(|(id, steps)| _ = self.add(id, steps));
-        self.excluded.extend(other.excluded);
+        other.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(dot, by));
         other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
     }
 
@@ -275,7 +301,7 @@ impl Part for Ids {
             steps.iter_mut().for_each(|step| step.dot = name(step.dot));
             self.add(&id, &steps);
         }
-        self.excluded.extend(copy.excluded.into_iter().map(|(dot, by)| (name(dot), by)));
+        copy.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
         copy.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
     }
 
@@ -286,7 +312,7 @@ impl Part for Ids {
         "int"
     }
 
-    fn memory(&self, _: &Lives) -> usize {
+    fn memory(&self, _: &Lives, _: usize) -> usize {
         (ENTRY + size_of::<Digest>()) * self.table.len()
     }
 

@@ -9,7 +9,7 @@ use serde_bytes::Bytes;
 
 use super::chunk::{Element, Write};
 use super::position::{Position, Step, mark_of};
-use super::{ENTRY, Part, Sequence};
+use super::{ENTRY, Part, Sequence, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Lives};
@@ -191,8 +191,8 @@ impl Part for List {
         "quicklist"
     }
 
-    fn memory(&self, _: &Lives) -> usize {
-        self.range(0..usize::MAX).map(|value| ENTRY + value.len()).sum()
+    fn memory(&self, _: &Lives, samples: usize) -> usize {
+        extrapolate(self.len(), self.range(0..samples).map(|value| ENTRY + value.len()))
     }
 
     #[cfg(test)]

@@ -67,6 +67,12 @@ pub(crate) const ENTRY: usize = 40;
 /// Estimated size of the same in a copy of the store, in bytes.
 pub(crate) const COPIED: usize = 16;
 
+/// Returns the estimated size of `len` entries, from the sizes of some of them.
+fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
+    let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| (samples + 1, sum + size as u128));
+    usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
+}
+
 /// The content of one type under a key.
 ///
 /// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for every order.
@@ -199,8 +205,8 @@ pub(crate) trait Part {
     /// Returns the representation that Redis would choose with its default settings.
     fn encoding(&self, lives: &Lives) -> &'static str;
 
-    /// Returns the estimated size in memory, from the lengths of all names and values.
-    fn memory(&self, lives: &Lives) -> usize;
+    /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
+    fn memory(&self, lives: &Lives, samples: usize) -> usize;
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]

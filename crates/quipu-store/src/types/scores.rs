@@ -15,7 +15,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::either::Either;
-use super::{Block, COPIED, ENTRIES, ENTRY, Part};
+use super::{Block, COPIED, ENTRIES, ENTRY, Part, extrapolate};
 use crate::Store;
 use crate::change::{FieldSum, SeenSum};
 use crate::lives::{Author, Dot, Life, Lives};
@@ -80,6 +80,12 @@ impl Scores {
         }
     }
 
+    /// Returns true if Redis would store the members in one piece.
+    pub(crate) fn is_small(&self) -> bool {
+        let (most, longest) = SMALL;
+        self.len() <= most && self.range(0..most).all(|(name, _)| name.len() <= longest)
+    }
+
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         match self {
             Self::Few(block) => block.find(member).ok().map(|entry| score_in(entry.form, entry.value)),
@@ -107,6 +113,16 @@ impl Scores {
         match self {
             Self::Few(block) => Either::Few(sorted(block, ranks).into_iter()),
             Self::Many(many) => Either::Many(many.range(ranks)),
+        }
+    }
+
+    /// Returns a member and its score by an index. The order is unspecified.
+    pub(crate) fn nth(&self, index: usize) -> Option<(&[u8], f64)> {
+        match self {
+            Self::Few(block) => {
+                block.parts().nth(index).map(|(name, form, value)| (name, score_in(form, value)))
+            }
+            Self::Many(many) => many.range(index..index + 1).next(),
         }
     }
 
@@ -454,13 +470,11 @@ impl Part for Scores {
     }
 
     fn encoding(&self, _: &Lives) -> &'static str {
-        let (most, longest) = SMALL;
-        let is_small = self.len() <= most && self.iter().all(|(name, _)| name.len() <= longest);
-        if is_small { "listpack" } else { "skiplist" }
+        if self.is_small() { "listpack" } else { "skiplist" }
     }
 
-    fn memory(&self, _: &Lives) -> usize {
-        self.range(0..usize::MAX).map(|(name, _)| 2 * ENTRY + name.len()).sum()
+    fn memory(&self, _: &Lives, samples: usize) -> usize {
+        extrapolate(self.len(), self.range(0..samples).map(|(name, _)| 2 * ENTRY + name.len()))
     }
 
     #[cfg(test)]

@@ -76,11 +76,18 @@ impl<S: Spot> Sequence<S> {
         elements.skip_while(move |element| element.compare(&position).is_gt())
     }
 
-    /// Returns the number of elements before a position.
-    pub(crate) fn index_of(&self, position: &S::Position) -> usize {
-        let (chunk, place, _) = self.find(position);
-        let Self::Many(many) = self else { return place };
-        many.order.iter().take(chunk).map(|(_, count)| count).sum::<usize>() + place
+    /// Returns the number of elements from one position up to another, which does not count, but at most `most`.
+    pub(crate) fn count(&self, from: &S::Position, until: &S::Position, most: usize) -> usize {
+        let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
+        if let Self::Many(many) = self {
+            for (_, len) in many.order.iter().take(last).skip(first) {
+                count += len;
+                if count.saturating_sub(before) >= most {
+                    break;
+                }
+            }
+        }
+        count.saturating_sub(before).min(most)
     }
 
     /// Returns the last position.
@@ -226,6 +233,9 @@ impl<S: Spot> Sequence<S> {
         range: Option<(&S::Position, &S::Position)>,
         keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) {
+        if self.is_empty() || range.is_some_and(|(from, until)| from > until) {
+            return;
+        }
         let chunks =
             range.map_or(0..self.chunks(), |(from, until)| self.chunk_of(from)..self.chunk_of(until) + 1);
         for chunk in chunks.clone() {
@@ -357,9 +367,13 @@ impl<S: Spot> Sequence<S> {
     /// Adds chunks of a copy. `name` converts their dots into those of this store.
     pub(crate) fn restore(&mut self, copy: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
         for chunk in copy {
-            let elements = Elements::new(chunk).filter_map(|element| element.renamed(name));
-            self.add(&elements.collect::<Vec<_>>());
+            self.add(&Self::renamed(chunk, name));
         }
+    }
+
+    /// Returns the elements of one such chunk.
+    pub(super) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
+        Elements::new(chunk).filter_map(|element| element.renamed(name)).collect()
     }
 
     fn cell(&self, cell: u32) -> Option<&[u8]> {

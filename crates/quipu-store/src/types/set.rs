@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::either::Either;
-use super::{Block, COPIED, ENTRIES, ENTRY, NoChange, Origin, Packed, Part};
+use super::{Block, COPIED, ENTRIES, ENTRY, NoChange, Origin, Packed, Part, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Lives};
@@ -176,6 +176,14 @@ impl Members {
         match self {
             Self::Few(block) => Either::Few(block.entries().map(|entry| entry.name)),
             Self::Many(many) => Either::Many(many.table.iter().map(|(name, _)| name)),
+        }
+    }
+
+    /// Returns one of them by its index.
+    pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
+        match self {
+            Self::Few(block) => block.parts().nth(index).map(|(name, ..)| name),
+            Self::Many(many) => many.table.at(many.table.cells().nth(index)?).map(|(name, _)| name),
         }
     }
 
@@ -402,8 +410,8 @@ impl Part for Members {
         if is_small { "intset" } else { "hashtable" }
     }
 
-    fn memory(&self, _: &Lives) -> usize {
-        self.names().map(|name| ENTRY + name.len()).sum()
+    fn memory(&self, _: &Lives, samples: usize) -> usize {
+        extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
     }
 
     #[cfg(test)]

@@ -196,7 +196,7 @@ impl Part for Shares {
         "raw"
     }
 
-    fn memory(&self, _: &Lives) -> usize {
+    fn memory(&self, _: &Lives, _: usize) -> usize {
         wire::encode(&self.union()).len()
     }
 

@@ -6,9 +6,13 @@
 //!
 //! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
 
+mod authors;
+mod copied;
 mod groups;
 mod history;
+mod id_set;
 mod names;
+mod pending;
 mod plain;
 
 use std::ops::Range;
@@ -19,14 +23,17 @@ use smallvec::SmallVec;
 
 use super::chunk::{Element, Write};
 use super::id::{Added, Arrival, Id};
-use super::{ENTRY, Part, Sequence, take};
+use super::{ENTRY, Part, Sequence, extrapolate, take};
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Lives};
 use crate::steps::write;
 use crate::{Store, lean};
-use groups::CopiedGroup;
-pub(crate) use groups::{Group, GroupChange, Pending, Progress};
+use authors::Authors;
+use copied::CopiedStream;
+use groups::Groups;
+pub(crate) use groups::{Group, GroupChange, Progress};
 use names::Names;
+pub(crate) use pending::Pending;
 pub(crate) use plain::PlainStream;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
@@ -49,8 +56,8 @@ pub(crate) struct Stream {
     added: u64,
     /// The highest id that was removed by itself.
     removed: Id,
-    /// The consumer groups by name and birth.
-    groups: Vec<Group>,
+    authors: Authors,
+    groups: Groups,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -115,9 +122,9 @@ impl Stream {
         self.entries.elements(index).next().map(|entry| entry.position())
     }
 
-    /// Returns the number of entries before an id.
-    pub(crate) fn index_of(&self, id: Id) -> usize {
-        self.entries.index_of(&id)
+    /// Returns the number of entries before an id, but at most `most`.
+    pub(crate) fn count_before(&self, id: Id, most: usize) -> usize {
+        self.entries.count(&Id::MIN, &id, most)
     }
 
     pub(crate) fn has_entry(&self, id: Id) -> bool {
@@ -164,13 +171,15 @@ impl Stream {
                 (arrival(&entry) == place.number).then_some((place, entry))
             })
         });
-        let mut late = late.peekable();
+        let (mut late, mut top) = (late.peekable(), place.top);
         std::iter::from_fn(move || {
-            let is_late = match (punctual.peek(), late.peek()) {
-                (Some((next, _)), Some((late, _))) => late < next,
-                (next, _) => next.is_none(),
-            };
-            if is_late { late.next() } else { punctual.next() }
+            // The search for the next punctual entry can skip many late ones, so it is put off while possible.
+            let is_late = late.peek().is_some_and(|(late, _)| {
+                late.top <= top || punctual.peek().is_none_or(|(next, _)| late < next)
+            });
+            let next = if is_late { late.next() } else { punctual.next() }?;
+            top = next.0.top;
+            Some(next)
         })
     }
 
@@ -220,16 +229,21 @@ impl Stream {
         let write = |time| Write { time, value: Bytes::new(&content), dot };
         if id > self.top {
             self.top = id;
+            self.authors.add(id, &write(0), false);
             return self.entries.add(&[Element::of(id, write(0))]);
         }
         // After a restart, an entry can come again.
         let known = self.entries.at(&id);
+        let is_shared = known.is_some();
         let known =
             known.and_then(|entry| entry.writes().find(|known| known.dot == dot).map(|known| known.time));
         match known {
             Some(0) => return,
             Some(_) => {}
-            None => self.entries.put(&id, write(number), |_| false),
+            None => {
+                self.authors.add(id, &write(number), is_shared);
+                self.entries.put(&id, write(number), |_| false);
+            }
         }
         if self.late_at(number).is_some() {
             return;
@@ -245,13 +259,14 @@ impl Stream {
         let mut late = Vec::new();
         self.entries.retain(range, &mut |_, write| {
             let goes = goes(write.dot);
-            if goes && write.time > 0 {
-                late.push(write.time);
+            if goes {
+                self.authors.remove(write.dot);
+                late.extend((write.time > 0).then_some(write.time));
             }
             !goes
         });
         if self.entries.is_empty() {
-            self.late = Sequence::default();
+            (self.late, self.authors) = Default::default();
         }
         for number in late {
             if let Some(place) = self.late_at(number) {
@@ -264,30 +279,6 @@ impl Stream {
         self.lasts.retain(|(dot, _)| !author.has_seen(*dot));
         self.lasts.push((author.dot, id));
     }
-}
-
-/// A part of a stream in a copy of the store.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct CopiedStream<'a> {
-    #[serde(borrow)]
-    entries: Vec<&'a Bytes>,
-    #[serde(borrow)]
-    late: Vec<&'a Bytes>,
-    #[serde(borrow)]
-    names: Vec<&'a Bytes>,
-    #[serde(borrow)]
-    groups: Vec<CopiedGroup<'a>>,
-    /// Everything else, with the first cells.
-    head: Option<Head>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Head {
-    top: Id,
-    arrived: u64,
-    lasts: Vec<(Dot, Id)>,
-    added: u64,
-    removed: Id,
 }
 
 impl Part for Stream {
@@ -355,22 +346,25 @@ impl Part for Stream {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.take_groups(&|dot| author.has_seen(dot));
+        self.groups.take_out(&|dot| author.has_seen(dot));
         self.lasts.retain(|(dot, _)| !author.has_seen(*dot));
         if self.entries.has(&|dot| !author.has_seen(dot)) {
             self.cut(None, |dot| author.has_seen(dot));
         } else {
-            (self.entries, self.late) = Default::default();
+            (self.entries, self.late, self.authors) = Default::default();
         }
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.lasts.iter().any(|(dot, _)| test(*dot)) || self.has_group(test) || self.entries.has(test)
+        self.lasts.iter().any(|(dot, _)| test(*dot))
+            || self.groups.all().any(|group| test(group.dot))
+            || self.entries.has(test)
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
         // Records of late entries that are in the other part have no effect.
-        let (entries, groups) = (self.entries.take_out(is_old), self.take_groups(is_old));
+        let (entries, groups) = (self.entries.take_out(is_old), self.groups.take_out(is_old));
+        self.authors.drop_index();
         let mut older = Self { entries, groups, ..self.clone() };
         older.lasts.retain(|(dot, _)| is_old(*dot));
         self.lasts.retain(|(dot, _)| !is_old(*dot));
@@ -379,6 +373,7 @@ impl Part for Stream {
 
     fn join(&mut self, other: Self) {
         for entry in other.entries.elements(0) {
+            self.authors.restore(std::slice::from_ref(&entry));
             for write in entry.writes() {
                 let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
                 let content = self.names.pack(&texts);
@@ -387,7 +382,7 @@ impl Part for Stream {
             }
         }
         self.late.add_all(&other.late);
-        self.join_groups(other.groups);
+        self.groups.join(other.groups);
         let new = other.lasts.into_iter().filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
         let new: SmallVec<[_; 1]> = new.collect();
         self.lasts.extend(new);
@@ -407,35 +402,20 @@ impl Part for Stream {
     }
 
     fn end(&self) -> usize {
-        self.entries.end().max(self.late.end()).max(self.end_of_groups())
+        self.entries.end().max(self.late.end()).max(self.groups.end())
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.entries.size_at(cell) + self.late.size_at(cell) + self.size_of_groups_at(cell)
+        let pending: usize = self.groups.all().map(|group| group.pending.stored().size_at(cell)).sum();
+        self.entries.size_at(cell) + self.late.size_at(cell) + pending
     }
 
     fn copied(&self, cells: Range<u32>) -> CopiedStream<'_> {
-        let (top, arrived, added, removed) = (self.top, self.arrived, self.added, self.removed);
-        let head = Head { top, arrived, lasts: self.lasts.to_vec(), added, removed };
-        CopiedStream {
-            head: (cells.start == 0).then_some(head),
-            groups: self.copied_groups(&cells),
-            entries: self.entries.copied(cells.clone()),
-            late: self.late.copied(cells),
-            names: self.names.copied(),
-        }
+        CopiedStream::of(self, cells)
     }
 
     fn restore(&mut self, copy: CopiedStream<'_>, name: &impl Fn(Dot) -> Dot) {
-        self.names.restore(&copy.names);
-        self.entries.restore(copy.entries, name);
-        self.late.restore(copy.late, name);
-        self.restore_groups(copy.groups, name);
-        if let Some(head) = copy.head {
-            self.lasts = head.lasts.into_iter().map(|(dot, id)| (name(dot), id)).collect();
-            (self.top, self.arrived) = (head.top, head.arrived);
-            (self.added, self.removed) = (head.added, head.removed);
-        }
+        copy.add_to(self, name);
     }
 
     fn write_to(&self, store: &mut Store, key: &[u8]) {
@@ -446,9 +426,9 @@ impl Part for Stream {
         "stream"
     }
 
-    fn memory(&self, _: &Lives) -> usize {
+    fn memory(&self, _: &Lives, samples: usize) -> usize {
         let size = |entry: Entry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
-        self.range(Id::MIN, Id::MAX).map(size).sum()
+        extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
     }
 
     #[cfg(test)]
@@ -466,7 +446,10 @@ impl Part for Stream {
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
         let mut lasts: Vec<_> = self.lasts.iter().map(|(dot, id)| (name(*dot), *id)).collect();
         lasts.sort_unstable();
-        let groups: Vec<_> = self.groups.iter().map(|group| group.dump(lives)).collect();
+        let groups: Vec<_> = self.groups.all().map(|group| group.dump(lives)).collect();
+        for group in self.groups.all() {
+            assert_eq!(self.lag(group), self.undelivered(group).count());
+        }
         format!("{entries:?} {lasts:?} {groups:?}")
     }
 }

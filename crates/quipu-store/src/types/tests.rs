@@ -110,7 +110,7 @@ impl Part for Notes {
         "slab"
     }
 
-    fn memory(&self, _: &Lives) -> usize {
+    fn memory(&self, _: &Lives, _: usize) -> usize {
         self.iter().map(|(_, note)| ENTRY + note.len()).sum()
     }
 

@@ -2,5 +2,6 @@
 
 mod concurrent;
 mod functions;
+mod large;
 mod samples;
 mod scripts;

@@ -119,7 +119,7 @@ pub(in crate::commands) fn xclaim(
     let options = Options::parse(&rest[ids.len()..], now.cast_signed())?;
     let mut claimed = Claimed::default();
     for id in ids {
-        let pending = group.pending_at(id);
+        let pending = group.pending.at(id);
         if !stream.has_entry(id) {
             claimed.removed.extend(pending.map(|_| id));
         } else if pending.is_some_and(|pending| now.saturating_sub(pending.time) >= idle)
@@ -175,7 +175,7 @@ pub(in crate::commands) fn xautoclaim(
     }
     let (stream, group) = store.group(key, name, "")?;
     let (mut claimed, mut looks) = (Claimed::default(), count.saturating_mul(LOOKS));
-    let mut pending = group.pending(first);
+    let mut pending = group.pending.from(first);
     let next = loop {
         let Some(pending) = pending.next() else { break Id::MIN };
         if looks == 0 || claimed.taken.len() + claimed.removed.len() == count {

@@ -118,7 +118,7 @@ pub(in crate::commands) fn xgroup(
         () if is(name, "delconsumer") => {
             exactly(3, "delconsumer")?;
             let group = existing(store, rest)?;
-            let pending = group.pending(Id::MIN).filter(|pending| pending.consumer == rest[2]).count();
+            let pending = group.pending.count_of(rest[2]);
             if group.has_consumer(rest[2]) {
                 store.change_group(rest[0], rest[1], 0, GroupChange::Leave(Bytes::new(rest[2])));
             }
@@ -234,11 +234,12 @@ fn begin(
 }
 
 /// The entries of a stream for a consumer.
+#[derive(Clone, Copy)]
 enum Found {
     /// New ones.
-    New(Vec<(Id, Dot)>),
-    /// Those that it has and has not acknowledged, each with the number of its deliveries.
-    Known(Vec<(Id, u64)>),
+    New,
+    /// Those after an id that it has and has not acknowledged.
+    Known(Id),
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]`.
@@ -254,9 +255,8 @@ pub(in crate::commands) fn xreadgroup(
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = store.group(key, name, " in XREADGROUP with GROUP option")?;
         if *after == b">" {
-            let new: Vec<_> = stream.undelivered(group).take(most).collect();
-            if !new.is_empty() {
-                found.push((*key, Found::New(new)));
+            if stream.undelivered(group).next().is_some() {
+                found.push((*key, Found::New));
             }
             continue;
         }
@@ -265,9 +265,7 @@ pub(in crate::commands) fn xreadgroup(
                 "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
             ));
         }
-        let pending = id(after, 0)?.next().into_iter().flat_map(|from| group.pending(from));
-        let pending = pending.filter(|pending| pending.consumer == consumer).take(most);
-        found.push((*key, Found::Known(pending.map(|pending| (pending.id, pending.count)).collect())));
+        found.push((*key, Found::Known(id(after, 0)?)));
     }
     if found.is_empty() {
         out.null_array();
@@ -275,25 +273,29 @@ pub(in crate::commands) fn xreadgroup(
     }
     out.streams(found.len());
     for (key, found) in found {
+        if out.is_full() {
+            break;
+        }
         out.stream();
         out.bulk(key_at(key));
-        hand_out(store, key, (name, consumer), found, !reading.acknowledges, out)?;
+        hand_out(store, key, (name, consumer), (found, most), !reading.acknowledges, out)?;
     }
     Ok(())
 }
 
-/// Replies with entries, and notes that the consumer has them.
+/// Replies with at most `most` entries, and notes that the consumer has them.
 fn hand_out(
     store: &mut Store,
     key: &[u8],
     (name, consumer): (&[u8], &[u8]),
-    found: Found,
+    (found, most): (Found, usize),
     keeps: bool,
     out: &mut dyn Output,
 ) -> Result {
     let (stream, group) = store.group(key, name, "")?;
     let (entries, progress) = match found {
-        Found::New(new) => {
+        Found::New => {
+            let new: Vec<_> = stream.undelivered(group).take(most).collect();
             out.array(new.len());
             for (id, _) in &new {
                 write_at(stream, *id, out);
@@ -302,7 +304,9 @@ fn hand_out(
             let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
         }
-        Found::Known(known) => {
+        Found::Known(after) => {
+            let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
+            let known: Vec<_> = known.take(most).map(|pending| (pending.id, pending.count)).collect();
             out.array(known.len());
             for (id, _) in &known {
                 write_at(stream, *id, out);
@@ -338,7 +342,7 @@ pub(in crate::commands) fn xack(store: &mut Store, arguments: Arguments<'_>, out
     let mut ids = arguments[2..].iter().map(|text| id(text, 0)).collect::<Result<Vec<Id>>>()?;
     ids.sort_unstable();
     ids.dedup();
-    ids.retain(|id| group.pending_at(*id).is_some());
+    ids.retain(|id| group.pending.at(*id).is_some());
     integer_of(ids.len(), out);
     if !ids.is_empty() {
         store.change_group(arguments[0], arguments[1], 0, GroupChange::Acknowledge(ids));
@@ -373,8 +377,11 @@ pub(in crate::commands) fn xpending(
     let (first, last) = (end(first, false)?, end(last, true)?);
     let (_, group) = store.group(key, name, "")?;
     let now = store.now();
-    let pending = group.pending(first).take_while(|pending| pending.id <= last);
-    let pending = pending.filter(|pending| consumer.is_none_or(|consumer| pending.consumer == consumer));
+    let pending: Box<dyn Iterator<Item = Pending<'_>>> = match consumer {
+        Some(consumer) => Box::new(group.pending.of(consumer, first)),
+        None => Box::new(group.pending.from(first)),
+    };
+    let pending = pending.take_while(|pending| pending.id <= last);
     let pending = pending.filter(|pending| now.saturating_sub(pending.time) >= idle);
     let pending: Vec<Pending<'_>> = pending.take(count).collect();
     out.array(pending.len());
@@ -390,22 +397,19 @@ pub(in crate::commands) fn xpending(
 
 /// Replies with the number of pending entries, their ends, and the number of each consumer.
 fn summarize(group: &Group, out: &mut dyn Output) {
-    let consumers = group.pending_by_consumer();
-    let ids = consumers.values().filter_map(|pending| Some((pending.first()?.id, pending.last()?.id)));
     out.array(4);
-    integer_of(group.count_pending(), out);
-    let ends = ids.reduce(|(first, last), (from, until)| (first.min(from), last.max(until)));
-    let Some((first, last)) = ends else {
+    integer_of(group.pending.len(), out);
+    let Some((first, last)) = group.pending.ends() else {
         out.null();
         out.null();
         return out.null_array();
     };
     out.bulk(first.to_string().as_bytes());
     out.bulk(last.to_string().as_bytes());
-    out.array(consumers.len());
-    for (consumer, pending) in consumers {
+    out.array(group.pending.counts().len());
+    for (consumer, count) in group.pending.counts() {
         out.array(2);
         out.bulk(consumer);
-        out.bulk(pending.len().to_string().as_bytes());
+        out.bulk(count.to_string().as_bytes());
     }
 }

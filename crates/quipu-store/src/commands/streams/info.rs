@@ -88,7 +88,7 @@ fn describe(stream: &Stream, out: &mut dyn Output) {
     out.map(10);
     head(stream, out);
     out.bulk(b"groups");
-    integer_of(stream.groups().count(), out);
+    integer_of(stream.count_groups(), out);
     let first = stream.range(Id::MIN, Id::MAX).next();
     let last = stream.range_back(Id::MIN, Id::MAX).next();
     for (name, entry) in [("first-entry", first), ("last-entry", last)] {
@@ -106,29 +106,27 @@ fn describe_all(stream: &Stream, most: usize, out: &mut dyn Output) {
     out.bulk(b"entries");
     write_entries(&stream.range(Id::MIN, Id::MAX).take(most).collect::<Vec<StreamEntry<'_>>>(), out);
     out.bulk(b"groups");
-    out.array(stream.groups().count());
+    out.array(stream.count_groups());
     for group in stream.groups() {
         out.map(7);
         place(stream, group, out);
         out.bulk(b"pel-count");
-        integer_of(group.count_pending(), out);
+        integer_of(group.pending.len(), out);
         out.bulk(b"pending");
-        let pending: Vec<_> = group.pending(Id::MIN).take(most).collect();
+        let pending: Vec<_> = group.pending.from(Id::MIN).take(most).collect();
         write_pending(&pending, true, out);
         out.bulk(b"consumers");
         out.array(group.consumers().len());
-        let all = group.pending_by_consumer();
         for (name, seen) in group.consumers() {
-            let pending = all.get(name).map_or(&[][..], Vec::as_slice);
             out.map(4);
             out.bulk(b"name");
             out.bulk(name);
             out.bulk(b"seen-time");
             out.integer(seen.cast_signed());
             out.bulk(b"pel-count");
-            integer_of(pending.len(), out);
+            integer_of(group.pending.count_of(name), out);
             out.bulk(b"pending");
-            write_pending(&pending[..most.min(pending.len())], false, out);
+            write_pending(&group.pending.of(name, Id::MIN).take(most).collect::<Vec<_>>(), false, out);
         }
     }
 }
@@ -164,7 +162,7 @@ fn write_reading(stream: &Stream, group: &Group, out: &mut dyn Output) {
 }
 
 fn groups(stream: &Stream, out: &mut dyn Output) {
-    out.array(stream.groups().count());
+    out.array(stream.count_groups());
     for group in stream.groups() {
         out.map(6);
         out.bulk(b"name");
@@ -172,7 +170,7 @@ fn groups(stream: &Stream, out: &mut dyn Output) {
         out.bulk(b"consumers");
         integer_of(group.consumers().len(), out);
         out.bulk(b"pending");
-        integer_of(group.count_pending(), out);
+        integer_of(group.pending.len(), out);
         out.bulk(b"last-delivered-id");
         write_id(group.last, out);
         write_reading(stream, group, out);
@@ -180,14 +178,13 @@ fn groups(stream: &Stream, out: &mut dyn Output) {
 }
 
 fn consumers(group: &Group, now: u64, out: &mut dyn Output) {
-    let pending = group.pending_by_consumer();
     out.array(group.consumers().len());
     for (name, seen) in group.consumers() {
         out.map(3);
         out.bulk(b"name");
         out.bulk(name);
         out.bulk(b"pending");
-        integer_of(pending.get(name).map_or(0, Vec::len), out);
+        integer_of(group.pending.count_of(name), out);
         out.bulk(b"idle");
         out.integer(now.saturating_sub(seen).cast_signed());
     }

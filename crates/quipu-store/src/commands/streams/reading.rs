@@ -169,15 +169,16 @@ pub(in crate::commands) fn xread(
         0 => usize::MAX,
         count => count,
     };
-    let mut found: Vec<(&[u8], Vec<StreamEntry<'_>>)> = Vec::new();
+    let entries = |key: &[u8], is_last: bool, place| {
+        let last = if is_last { store.last_entry(key) } else { None };
+        let stream = store.stream(key).ok().flatten().filter(|_| last.is_none()).into_iter();
+        last.into_iter().chain(stream.flat_map(move |stream| stream.arrived_after(place)))
+    };
+    let mut found = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
-        let place = store.place_after(key, id)?;
-        let last = if *id == b"+" { store.last_entry(key) } else { None };
-        let stream = store.stream(key)?.filter(|_| last.is_none()).into_iter();
-        let entries = stream.flat_map(|stream| stream.arrived_after(place));
-        let entries: Vec<_> = last.into_iter().chain(entries).take(most).collect();
-        if !entries.is_empty() {
-            found.push((key, entries));
+        let (is_last, place) = (*id == b"+", store.place_after(key, id)?);
+        if entries(key, is_last, place).next().is_some() {
+            found.push((key, is_last, place));
         }
     }
     if found.is_empty() {
@@ -185,10 +186,14 @@ pub(in crate::commands) fn xread(
         return Ok(());
     }
     out.streams(found.len());
-    for (key, entries) in found {
+    // A stream can be named many times, so only the entries of one are held at a time.
+    for (key, is_last, place) in found {
+        if out.is_full() {
+            break;
+        }
         out.stream();
         out.bulk(key_at(key));
-        write_entries(&entries, out);
+        write_entries(&entries(key, is_last, place).take(most).collect::<Vec<_>>(), out);
     }
     Ok(())
 }

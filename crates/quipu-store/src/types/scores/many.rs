@@ -122,7 +122,7 @@ impl Many {
 
     /// Returns the members in a range of ranks, with their scores.
     pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
-        self.order.range(ranks).into_iter().filter_map(|cell| self.member(cell))
+        self.order.range(ranks).filter_map(|cell| self.member(cell))
     }
 
     #[inline]

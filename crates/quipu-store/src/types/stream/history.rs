@@ -53,7 +53,7 @@ impl Stream {
     pub(crate) fn reading(&self, group: &Group) -> [Option<u64>; 2] {
         if !self.late.is_empty() {
             // The ids do not say what was read.
-            let lag = self.undelivered(group).count() as u64;
+            let lag = self.lag(group) as u64;
             return [Some(self.added.saturating_sub(lag)), Some(lag)];
         }
         if self.added == 0 {

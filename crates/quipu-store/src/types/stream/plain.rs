@@ -30,17 +30,16 @@ struct PlainGroup<'a> {
 
 impl Stream {
     pub(crate) fn plain(&self) -> PlainStream<'_> {
-        let (mut entries, mut delivered) = (Vec::new(), vec![0; self.groups.len()]);
+        let (mut entries, mut places) = (Vec::new(), Vec::new());
         for (place, entry) in self.elements_after(Arrival::default()) {
             let Entry { id, texts } = self.entry(&entry);
             entries.push((id, texts.into_iter().map(Bytes::new).collect()));
-            for (group, delivered) in self.groups.iter().zip(&mut delivered) {
-                if group.has_until(place) {
-                    *delivered = entries.len();
-                }
-            }
+            places.push(place);
         }
-        let groups = self.groups.iter().zip(delivered).map(|(group, delivered)| group.plain(delivered));
+        let groups = self.groups.all().map(|group| {
+            let start = self.start_of(group);
+            group.plain(places.partition_point(|place| *place <= start))
+        });
         let (added, removed) = self.history();
         PlainStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
@@ -48,7 +47,7 @@ impl Stream {
 
 impl Group {
     fn plain(&self, delivered: usize) -> PlainGroup<'_> {
-        let pending = self.pending(Id::MIN);
+        let pending = self.pending.from(Id::MIN);
         PlainGroup {
             name: Bytes::new(&self.name),
             birth: self.birth,
@@ -79,7 +78,7 @@ impl<'a> PlainStream<'a> {
             PlainGroup {
                 name: Bytes::new(&group.name),
                 birth,
-                delivered: entries.iter().filter(|(id, _)| *id <= place).count(),
+                delivered: entries.partition_point(|(id, _)| *id <= place),
                 first: if place > last { place } else { Id::MIN },
                 last: place,
                 read: group.read,
@@ -147,11 +146,13 @@ impl Stream {
     /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is then set back, so that
     /// nothing is lost and some entries are delivered again.
     fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
-        let late = self.undelivered(group).map(|(id, _)| id).min().filter(|id| *id <= group.last);
+        // Without late entries, the first one has the lowest id.
+        let undelivered = self.undelivered(group).take(if self.late.is_empty() { 1 } else { usize::MAX });
+        let late = undelivered.map(|(id, _)| id).min().filter(|id| *id <= group.last);
         let consumers: Vec<_> = group.consumers().map(|(name, time)| (name.to_vec(), time)).collect();
-        let pending = group.pending(Id::MIN).map(|one| quipu_rdb::Pending {
+        let pending = group.pending.from(Id::MIN).map(|one| quipu_rdb::Pending {
             id: raw(one.id),
-            consumer: consumers.iter().position(|(name, _)| name == one.consumer),
+            consumer: consumers.binary_search_by(|(name, _)| name[..].cmp(one.consumer)).ok(),
             time: one.time,
             count: one.count,
         });

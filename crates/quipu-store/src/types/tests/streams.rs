@@ -341,3 +341,83 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
         );
     }
 }
+
+/// Returns two sites that know a group.
+fn pair() -> [Store; 2] {
+    let mut stores = ["paris", "tokyo"].map(|name| store(name, 1));
+    say(&mut stores[0], "XGROUP CREATE x g 0 MKSTREAM");
+    exchange(&mut stores);
+    stores
+}
+
+fn exchange(stores: &mut [Store; 2]) {
+    let frames = stores.each_mut().map(|store| store.take_frames().collect::<Vec<_>>());
+    for (store, frames) in stores.iter_mut().rev().zip(frames) {
+        for frame in frames {
+            assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
+        }
+    }
+}
+
+#[test]
+fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
+    let mut stores = pair();
+    let all: Vec<_> = (1..200).map(|ms| format!("{ms}-1")).collect();
+    all.iter().for_each(|id| _ = say(&mut stores[0], &format!("XADD x {id} f v")));
+    say(&mut stores[0], "XREADGROUP GROUP g c STREAMS x >");
+    exchange(&mut stores);
+    for store in &mut stores {
+        assert_eq!(say(store, &format!("XACK x g {}", all.join(" "))), Reply::Integer(199));
+        assert_eq!(say(store, "XTRIM x MAXLEN 0"), Reply::Integer(199));
+    }
+    exchange(&mut stores);
+    assert_eq!(stores[0].dump(), stores[1].dump());
+}
+
+/// A dump compares the lag and the pending entries of each consumer with a walk.
+#[test]
+fn indexes_agree_with_the_entries_of_a_long_stream() {
+    for seed in 0..8 {
+        let (mut stores, mut rng) = (pair(), fastrand::Rng::with_seed(seed));
+        for step in 1..1500 {
+            let (site, consumer, ms) = (rng.usize(..2), rng.u8(..3), rng.u32(..step) + 1);
+            let command = match rng.u8(..40) {
+                0 | 1 => format!("XREADGROUP GROUP g c{consumer} COUNT {} STREAMS x >", rng.u8(1..9)),
+                2 => format!("XAUTOCLAIM x g c{consumer} 0 {ms} COUNT 5"),
+                3 => format!("XCLAIM x g c{consumer} 0 {ms}-0 {ms}-1 FORCE"),
+                4 => format!("XACK x g {ms}-0 {ms}-1"),
+                5 => format!("XDEL x {ms}-0 {ms}-1"),
+                6 if step % 4 == 0 => format!("XGROUP DELCONSUMER x g c{consumer}"),
+                7 if step % 4 == 0 => format!("XTRIM x MINID {}", ms / 4),
+                8 if step % 4 == 0 => format!("XGROUP SETID x g {}-0", ms + step / 8),
+                // Both sites choose some ids.
+                _ => format!("XADD x {}-{} f v", step / 2 + 1, site * usize::from(step % 16 > 1)),
+            };
+            say(&mut stores[site], &command);
+            if step % 25 == 0 {
+                exchange(&mut stores);
+                assert_eq!(stores[0].dump(), stores[1].dump(), "seed {seed}, step {step}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_group_begins_with_what_arrived_after_its_id() {
+    let (mut stores, mut rng) = (pair(), fastrand::Rng::with_seed(1));
+    for ms in 1..200 {
+        // Only one site adds at first, and only the other in the end.
+        let site = usize::from(rng.u32(50..150) < ms);
+        say(&mut stores[site], &format!("XADD x {ms}-1 f v"));
+        if ms % 10 == 0 {
+            exchange(&mut stores);
+        }
+    }
+    for (ms, site) in (1..190).zip([0, 1].into_iter().cycle()) {
+        let store = &mut stores[site];
+        say(store, &format!("XGROUP CREATE x g{ms} {ms}-1"));
+        let given = parts(say(store, &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >")));
+        let given: Vec<_> = given.into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect();
+        assert_eq!(given, read(store, &format!("{ms}-1"), 1000), "after {ms}");
+    }
+}

@@ -1,0 +1,168 @@
+//! A set of cell numbers: a bitmap with a Fenwick tree of its counts.
+//!
+//! Entries of a table never move, so a table that was once large can be nearly empty. With this set, a walk skips the free
+//! cells, and a random choice needs no retries. A cell takes about one bit, and every operation O(log n).
+
+/// Cells in a word of the bitmap.
+const WORD: usize = 64;
+
+/// Words that the tree counts together.
+const GROUP: usize = 8;
+
+/// A set of cells.
+#[derive(Clone, Default)]
+pub(crate) struct Cells {
+    words: Vec<u64>,
+    /// The Fenwick tree over all groups except the last. A small set therefore has none, and appending does not update it.
+    tree: Vec<u32>,
+    len: usize,
+}
+
+impl Cells {
+    /// Adds a cell, unless the set has it.
+    #[inline]
+    pub(crate) fn insert(&mut self, cell: u32) {
+        let (word, bit) = bit_of(cell);
+        if word >= self.words.len() {
+            self.grow(word + 1);
+        }
+        if self.words[word] & bit == 0 {
+            self.words[word] |= bit;
+            self.len += 1;
+            self.add(word / GROUP, 1);
+        }
+    }
+
+    /// Removes a cell, if the set has it.
+    pub(crate) fn remove(&mut self, cell: u32) {
+        let (word, bit) = bit_of(cell);
+        if self.word(word) & bit != 0 {
+            self.words[word] &= !bit;
+            self.len -= 1;
+            self.add(word / GROUP, -1);
+        }
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Returns the cell that has `rank` lower ones in the set.
+    pub(crate) fn nth(&self, rank: usize) -> Option<u32> {
+        let mut rest = u32::try_from(rank).ok().filter(|_| rank < self.len)?;
+        let (mut group, mut step) = (0, self.tree.len().next_power_of_two());
+        while step > 0 {
+            if let Some(count) = self.tree.get(group + step - 1).filter(|count| **count <= rest) {
+                (group, rest) = (group + step, rest - count);
+            }
+            step /= 2;
+        }
+        for (word, bits) in self.words.iter().enumerate().skip(group * GROUP) {
+            match rest.checked_sub(bits.count_ones()) {
+                Some(after) => rest = after,
+                None => return lowest(word, (0..rest).fold(*bits, |bits, _| bits & (bits - 1))),
+            }
+        }
+        None
+    }
+
+    /// Returns a random cell, each with the same probability.
+    pub(crate) fn random(&self, rng: &mut fastrand::Rng) -> Option<u32> {
+        if self.len == 0 { None } else { self.nth(rng.usize(..self.len)) }
+    }
+
+    /// Returns the cells from one on, in ascending order.
+    pub(crate) fn from(&self, cell: u32) -> impl Iterator<Item = u32> {
+        let (mut word, bit) = bit_of(cell);
+        let mut bits = self.word(word) & !(bit - 1);
+        std::iter::from_fn(move || {
+            if bits == 0 {
+                word = self.word_after(word)?;
+                bits = self.word(word);
+            }
+            let cell = lowest(word, bits);
+            bits &= bits - 1;
+            cell
+        })
+    }
+
+    fn word(&self, word: usize) -> u64 {
+        self.words.get(word).copied().unwrap_or(0)
+    }
+
+    /// Returns the next word that has a cell.
+    fn word_after(&self, word: usize) -> Option<usize> {
+        let group = (word + 1) / GROUP + 1;
+        let near = (word + 1..group * GROUP).find(|word| self.word(*word) != 0);
+        if near.is_some() || group > self.tree.len() {
+            return near;
+        }
+        self.nth(self.count_before(group) as usize).map(|cell| bit_of(cell).0)
+    }
+
+    /// Returns the number of cells in the groups before one.
+    fn count_before(&self, mut group: usize) -> u32 {
+        let mut count = 0;
+        while group > 0 {
+            count += self.tree[group - 1];
+            group &= group - 1;
+        }
+        count
+    }
+
+    #[inline]
+    fn add(&mut self, mut group: usize, by: i32) {
+        while let Some(count) = self.tree.get_mut(group) {
+            *count = count.wrapping_add_signed(by);
+            group |= group + 1;
+        }
+    }
+
+    #[cold]
+    fn grow(&mut self, words: usize) {
+        self.words.resize(words, 0);
+        for group in self.tree.len()..(words - 1) / GROUP {
+            let own: u32 = self.words[group * GROUP..][..GROUP].iter().map(|bits| bits.count_ones()).sum();
+            self.tree.push(own + self.count_before(group) - self.count_before(group & (group + 1)));
+        }
+    }
+}
+
+/// Returns the word of a cell, and its bit there.
+const fn bit_of(cell: u32) -> (usize, u64) {
+    (cell as usize / WORD, 1 << (cell as usize % WORD))
+}
+
+/// Returns the lowest cell among some bits of a word.
+fn lowest(word: usize, bits: u64) -> Option<u32> {
+    u32::try_from(word * WORD + bits.trailing_zeros() as usize).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn cells_do_what_an_ordered_set_does() {
+        let mut rng = fastrand::Rng::with_seed(4);
+        for (spread, size) in [(1, 2000), (3, 400), (30, 40), (1000, 10)] {
+            let (mut cells, mut set) = (Cells::default(), BTreeSet::new());
+            for step in 1..2000 {
+                let cell = rng.u32(..spread * step);
+                let known = set.range(cell..).next().copied().unwrap_or(cell);
+                if set.len() < size && rng.u8(..4) > 0 {
+                    cells.insert(cell);
+                    set.insert(cell);
+                } else {
+                    cells.remove(known);
+                    set.remove(&known);
+                }
+                let (rank, from) = (rng.usize(..=set.len()), rng.u32(..spread * step + 2000));
+                assert_eq!((cells.len(), cells.nth(rank)), (set.len(), set.iter().nth(rank).copied()));
+                assert!(cells.from(from).eq(set.range(from..).copied()), "from {from}");
+            }
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The entries of a stream by the lives that added them.
+//!
+//! The place of a [group](super::groups) is a number for each life. These summaries answer questions about a place without a walk
+//! over the entries. They follow from the entries, and are never stored or sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use super::id_set::IdSet;
+use super::{Group, Stream, first_write};
+use crate::lives::{Dot, Life};
+use crate::types::Sequence;
+use crate::types::chunk::{Element, Write};
+use crate::types::id::{Added, Id};
+
+/// Most entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
+const MAX_WALKED: usize = 64;
+
+/// The lives that have added entries.
+#[derive(Clone, Default)]
+pub(super) struct Authors {
+    spans: Vec<Span>,
+    /// Built when the lag of a group first needs it, and updated from then on.
+    index: OnceLock<Box<Index>>,
+}
+
+/// Bounds for the entries of one life. Removals do not narrow them.
+#[derive(Clone)]
+struct Span {
+    life: Life,
+    /// The lowest and the highest number of a change.
+    numbers: (u64, u64),
+    /// The lowest and the highest id.
+    ids: (Id, Id),
+    /// The highest arrival number of a late entry, or 0.
+    arrival: u64,
+}
+
+/// The changes that added the entries.
+#[derive(Clone, Default)]
+struct Index {
+    /// The [key] of each entry that one change added.
+    dots: IdSet,
+    /// The ids that several sites added concurrently.
+    shared: BTreeSet<Id>,
+}
+
+/// Returns a change as an id, so that the changes of a life are neighbours.
+fn key(life: Life, number: u64) -> Id {
+    Id { ms: life.into(), count: number }
+}
+
+impl Authors {
+    /// Notes a new entry. `is_shared` says that another one has the same id.
+    pub(super) fn add(&mut self, id: Id, write: &Write<'_>, is_shared: bool) {
+        let (life, number) = (write.dot.life(), write.dot.number());
+        if let Some(span) = self.spans.iter_mut().rfind(|span| span.life == life) {
+            span.numbers = (span.numbers.0.min(number), span.numbers.1.max(number));
+            span.ids = (span.ids.0.min(id), span.ids.1.max(id));
+            span.arrival = span.arrival.max(write.time);
+        } else {
+            self.spans.reserve_exact(1);
+            self.spans.push(Span { life, numbers: (number, number), ids: (id, id), arrival: write.time });
+        }
+        match self.index.get_mut() {
+            Some(index) if !is_shared && !index.shared.contains(&id) => {
+                index.dots.extend([key(life, number)])
+            }
+            Some(_) => self.drop_index(),
+            None => {}
+        }
+    }
+
+    /// Notes entries that may be known already.
+    pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
+        self.drop_index();
+        for entry in entries {
+            entry.writes().for_each(|write| self.add(entry.position(), &write, false));
+        }
+    }
+
+    /// Notes that the entry of a change was removed.
+    pub(super) fn remove(&mut self, dot: Dot) {
+        if let Some(index) = self.index.get_mut() {
+            index.dots.remove(key(dot.life(), dot.number()));
+        }
+    }
+
+    pub(super) fn drop_index(&mut self) {
+        self.index.take();
+    }
+
+    /// Returns true if all entries are known to be delivered to a group.
+    pub(super) fn are_delivered(&self, group: &Group) -> bool {
+        self.spans.iter().all(|span| span.numbers.1 <= group.delivered_of(span.life))
+    }
+}
+
+impl Index {
+    fn of(entries: &Sequence<Added>) -> Self {
+        let (mut index, mut keys) = (Self::default(), Vec::new());
+        for entry in entries.elements(0) {
+            if entry.writes().count() > 1 {
+                index.shared.insert(entry.position());
+            } else {
+                let dot = first_write(&entry).dot;
+                keys.push(key(dot.life(), dot.number()));
+            }
+        }
+        keys.sort_unstable();
+        keys.chunks(1024).for_each(|keys| index.dots.extend(keys.iter().copied()));
+        index
+    }
+}
+
+impl Stream {
+    /// Returns, for each life with an entry after an id, a number before the first one and not before any other of its entries.
+    pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Life, u64> {
+        let place = self.arrival_of(id);
+        let late = self.late.seek(|late| late.position() <= place).next().map(|late| late.position().number);
+        let (mut numbers, mut searched) = (BTreeMap::new(), BTreeSet::new());
+        for span in &self.authors.spans {
+            if span.ids.0 > place.top {
+                numbers.insert(span.life, span.numbers.0 - 1);
+            } else if span.ids.1 > place.top || late.is_some_and(|late| span.arrival >= late) {
+                searched.insert(span.life);
+            }
+        }
+        let mut dots = self.elements_after(place).map(|(_, entry)| first_write(&entry).dot);
+        while !searched.is_empty()
+            && let Some(dot) = dots.next()
+        {
+            if searched.remove(&dot.life()) {
+                numbers.insert(dot.life(), dot.number() - 1);
+            }
+        }
+        numbers
+    }
+
+    /// Returns the number of entries that were not delivered to a group.
+    pub(super) fn lag(&self, group: &Group) -> usize {
+        let is_near = self.elements_after(self.start_of(group)).nth(MAX_WALKED).is_none();
+        if is_near {
+            return self.undelivered(group).count();
+        }
+        let index = self.authors.index.get_or_init(|| Box::new(Index::of(&self.entries)));
+        let later = self.authors.spans.iter().map(|Span { life, .. }| {
+            index.dots.count(key(*life, group.delivered_of(*life).saturating_add(1)), key(*life, u64::MAX))
+        });
+        let shared =
+            index.shared.iter().filter_map(|id| self.entries.at(id)).filter(|entry| !group.has(entry));
+        // A group whose place was set beyond the end leaves out the entries that came before this place afterwards.
+        let skipped = self.entries.elements(0).take_while(|entry| entry.compare(&group.first).is_le());
+        let skipped =
+            skipped.filter(|entry| !index.shared.contains(&entry.position()) && !group.has_dot(entry));
+        (later.sum::<usize>() + shared.count()).saturating_sub(skipped.count())
+    }
+}

@@ -1,0 +1,136 @@
+//! Streams and their groups in a copy of the store. These encodings never change.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::{Group, Stream};
+use crate::lives::Dot;
+use crate::types::Sequence;
+use crate::types::id::{Arrival, Id};
+
+/// A part of a stream in a copy of the store.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct CopiedStream<'a> {
+    #[serde(borrow)]
+    entries: Vec<&'a Bytes>,
+    #[serde(borrow)]
+    late: Vec<&'a Bytes>,
+    #[serde(borrow)]
+    names: Vec<&'a Bytes>,
+    #[serde(borrow)]
+    groups: Vec<CopiedGroup<'a>>,
+    /// Everything else, with the first cells.
+    head: Option<Head>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Head {
+    top: Id,
+    arrived: u64,
+    lasts: Vec<(Dot, Id)>,
+    added: u64,
+    removed: Id,
+}
+
+impl<'a> CopiedStream<'a> {
+    /// Returns the part of a stream in a range of cells.
+    pub(super) fn of(stream: &'a Stream, cells: Range<u32>) -> Self {
+        let Stream { top, arrived, added, removed, .. } = *stream;
+        let head = Head { top, arrived, lasts: stream.lasts.to_vec(), added, removed };
+        let groups = stream.groups.all().map(|group| CopiedGroup {
+            name: Bytes::new(&group.name),
+            birth: group.birth,
+            pending: group.pending.stored().copied(cells.clone()),
+            head: (cells.start == 0).then(|| group.head()),
+        });
+        Self {
+            head: (cells.start == 0).then_some(head),
+            groups: groups.collect(),
+            entries: stream.entries.copied(cells.clone()),
+            late: stream.late.copied(cells),
+            names: stream.names.copied(),
+        }
+    }
+
+    /// Adds this part to a stream. `name` converts its dots into those of this store.
+    pub(super) fn add_to(self, stream: &mut Stream, name: &impl Fn(Dot) -> Dot) {
+        stream.names.restore(&self.names);
+        for chunk in self.entries {
+            let entries = Sequence::renamed(chunk, name);
+            stream.authors.restore(&entries);
+            stream.entries.add(&entries);
+        }
+        stream.late.restore(self.late, name);
+        for CopiedGroup { name: group, birth, pending, head } in self.groups {
+            if let Some(head) = head {
+                stream.groups.put(head.into_group(group, birth, name));
+            }
+            // All changes of a newer group come after the copy.
+            stream.groups.change(group, birth, |group| group.pending.restore(pending, name));
+        }
+        if let Some(head) = self.head {
+            stream.lasts = head.lasts.into_iter().map(|(dot, id)| (name(dot), id)).collect();
+            (stream.top, stream.arrived) = (head.top, head.arrived);
+            (stream.added, stream.removed) = (head.added, head.removed);
+        }
+    }
+}
+
+/// A part of a group in a copy of the store.
+#[derive(Serialize, Deserialize)]
+struct CopiedGroup<'a> {
+    name: &'a Bytes,
+    birth: u64,
+    #[serde(borrow)]
+    pending: Vec<&'a Bytes>,
+    /// Everything else, with the first cells.
+    #[serde(borrow)]
+    head: Option<GroupHead<'a>>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct GroupHead<'a> {
+    dot: Dot,
+    turn: u64,
+    delivered: Vec<Dot>,
+    first: Id,
+    last: Id,
+    read: Option<u64>,
+    next: Arrival,
+    #[serde(borrow)]
+    consumers: Vec<(&'a Bytes, Dot, u64)>,
+}
+
+impl Group {
+    fn head(&self) -> GroupHead<'_> {
+        let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
+        let consumers = self.consumers.iter();
+        let consumers = consumers
+            .flat_map(|(name, named)| named.iter().map(|(dot, time)| (Bytes::new(name), *dot, *time)));
+        GroupHead {
+            dot: self.dot,
+            turn: self.turn,
+            delivered: delivered.map(|(life, number)| Dot::new(life, *number)).collect(),
+            first: self.first,
+            last: self.last,
+            read: self.read,
+            next: self.next,
+            consumers: consumers.collect(),
+        }
+    }
+}
+
+impl GroupHead<'_> {
+    fn into_group(self, group: &[u8], birth: u64, name: &impl Fn(Dot) -> Dot) -> Group {
+        let mut new = Group::new(group, birth, name(self.dot));
+        (new.turn, new.first, new.last) = (self.turn, self.first, self.last);
+        (new.read, new.next) = (self.read, self.next);
+        self.delivered.into_iter().map(name).for_each(|dot| new.deliver(dot.life(), dot.number()));
+        for (consumer, dot, time) in self.consumers {
+            new.consumers.entry(consumer.to_vec()).or_default().push((name(dot), time));
+        }
+        new
+    }
+}

@@ -1,0 +1,90 @@
+//! An ordered set of ids for the indexes of a stream. An id takes one to five bytes. It is never stored or sent.
+
+use std::cmp::Ordering;
+
+use crate::lives::Life;
+use crate::steps::{read, write};
+use crate::types::Sequence;
+use crate::types::chunk::{Element, Spot, Write};
+use crate::types::id::Id;
+
+/// A set of ids.
+#[derive(Clone, Default)]
+pub(super) struct IdSet(Sequence<Id>);
+
+impl IdSet {
+    /// Adds ids. Ascending ones that belong at the same place take little more time than one.
+    pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
+        let elements = ids.into_iter().map(|spot| Element::Plain { life: 0, spot, value: &[] });
+        self.0.add(&elements.collect::<Vec<_>>());
+    }
+
+    pub(super) fn remove(&mut self, id: Id) {
+        self.0.retain(Some((&id, &id)), &mut |_, _| false);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the ids from one on.
+    pub(super) fn from(&self, id: Id) -> impl Iterator<Item = Id> {
+        self.0.from(id).map(|element| element.position())
+    }
+
+    /// Returns the number of ids from one up to another, which does not count.
+    pub(super) fn count(&self, from: Id, until: Id) -> usize {
+        self.0.count(&from, &until, usize::MAX)
+    }
+}
+
+/// The time differs from that of the last id. The difference follows.
+const LATER: u8 = 1;
+/// The count is not the next one, which is 0 at a later time. The difference follows.
+const COUNT: u8 = 2;
+
+impl Spot for Id {
+    type Position = Self;
+    type Last = Self;
+
+    fn of(id: &Self, _: &Write<'_>) -> Option<Self> {
+        Some(*id)
+    }
+
+    fn compare(&self, other: &Self) -> Ordering {
+        self.cmp(other)
+    }
+
+    fn change(&self) -> (u64, u64) {
+        (1, 0)
+    }
+
+    fn pack(self, _: Life, last: &mut Self, bytes: &mut Vec<u8>) -> u8 {
+        let (mut form, mut next) = (0, last.count.wrapping_add(1));
+        if self.ms != last.ms {
+            write(bytes, self.ms.wrapping_sub(last.ms));
+            (form, next) = (LATER, 0);
+        }
+        if self.count != next {
+            write(bytes, self.count.wrapping_sub(next));
+            form |= COUNT;
+        }
+        *last = self;
+        form
+    }
+
+    fn unpack(form: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Life, Self)> {
+        last.count = last.count.wrapping_add(1);
+        if form & LATER > 0 {
+            *last = Self { ms: last.ms.wrapping_add(read(rest)?), count: 0 };
+        }
+        if form & COUNT > 0 {
+            last.count = last.count.wrapping_add(read(rest)?);
+        }
+        Some((0, *last))
+    }
+}

@@ -1,0 +1,201 @@
+//! The pending entries of a consumer group, by id and by consumer.
+//!
+//! A pending entry is put by a delivery or a claim, and cut by its acknowledgement. An entry that somebody claims while another site
+//! acknowledges it stays pending.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::id_set::IdSet;
+use crate::lives::{Author, Dot};
+use crate::steps::write;
+use crate::types::chunk::{Element, Write};
+use crate::types::id::{Added, Id};
+use crate::types::{Sequence, take};
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Pending<'a> {
+    pub(crate) id: Id,
+    pub(crate) consumer: &'a [u8],
+    /// The time of its last delivery in milliseconds.
+    pub(crate) time: u64,
+    /// The number of deliveries.
+    pub(crate) count: u64,
+}
+
+/// The pending entries of a group.
+#[derive(Clone, Default)]
+pub(crate) struct PendingList {
+    /// The time of each entry is that of its delivery. The other fields follow from this one.
+    entries: Sequence<Added>,
+    /// The ids of each consumer that has some.
+    by_consumer: BTreeMap<Vec<u8>, IdSet>,
+    /// The entries with concurrent deliveries. They are listed under the consumer of the latest.
+    contested: BTreeSet<Id>,
+}
+
+/// Reading.
+impl PendingList {
+    /// Number of entries.
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the entries from an id on.
+    pub(crate) fn from(&self, id: Id) -> impl Iterator<Item = Pending<'_>> {
+        self.entries.from(id).map(|entry| pending(&entry))
+    }
+
+    /// Returns the entry with an id.
+    pub(crate) fn at(&self, id: Id) -> Option<Pending<'_>> {
+        self.entries.at(&id).map(|entry| pending(&entry))
+    }
+
+    /// Returns the lowest and the highest id.
+    pub(crate) fn ends(&self) -> Option<(Id, Id)> {
+        Some((self.from(Id::MIN).next()?.id, self.entries.last()?))
+    }
+
+    /// Returns the entries of a consumer from an id on.
+    pub(crate) fn of(&self, consumer: &[u8], from: Id) -> impl Iterator<Item = Pending<'_>> + use<'_> {
+        let ids = self.by_consumer.get(consumer).into_iter().flat_map(move |ids| ids.from(from));
+        ids.filter_map(|id| self.at(id))
+    }
+
+    /// Returns the number of entries of a consumer.
+    pub(crate) fn count_of(&self, consumer: &[u8]) -> usize {
+        self.by_consumer.get(consumer).map_or(0, IdSet::len)
+    }
+
+    /// Returns the consumers that have entries, each with their number.
+    pub(crate) fn counts(&self) -> impl ExactSizeIterator<Item = (&[u8], usize)> {
+        self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.len()))
+    }
+
+    /// Returns the entries as they are stored.
+    pub(super) const fn stored(&self) -> &Sequence<Added> {
+        &self.entries
+    }
+}
+
+/// Changes.
+impl PendingList {
+    /// Gives entries to a consumer, each with the number of its deliveries.
+    pub(super) fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
+        let (Some((first, _)), Some((last, _))) = (entries.first(), entries.last()) else { return };
+        let value = |count| {
+            let mut value = Vec::with_capacity(consumer.len() + 1);
+            write(&mut value, count);
+            value.extend_from_slice(consumer);
+            value
+        };
+        let values: Vec<(Id, Vec<u8>)> = entries.iter().map(|(id, count)| (*id, value(*count))).collect();
+        let writes =
+            values.iter().map(|(id, value)| (*id, Write { time, value: Bytes::new(value), dot: author.dot }));
+        if self.entries.last() < Some(*first) && entries.is_sorted_by(|one, next| one.0 < next.0) {
+            // New deliveries are at the end, where many take little more time than one.
+            let new: Vec<_> = writes.map(|(id, write)| Element::of(id, write)).collect();
+            return self.change(*first, *last, &|entries| entries.add(&new));
+        }
+        for (id, write) in writes {
+            self.change(id, id, &|entries| entries.put(&id, write, |dot| author.has_seen(dot)));
+        }
+    }
+
+    /// Ends the deliveries of an entry that the author had seen.
+    pub(super) fn acknowledge(&mut self, id: Id, author: &Author<'_>) {
+        self.remove(id, &|write| author.has_seen(write.dot));
+    }
+
+    /// Ends the deliveries to a consumer that the author had seen.
+    pub(super) fn leave(&mut self, consumer: &[u8], author: &Author<'_>) {
+        let own = self.by_consumer.get(consumer).into_iter().flat_map(|ids| ids.from(Id::MIN));
+        for id in own.chain(self.contested.iter().copied()).collect::<Vec<_>>() {
+            self.remove(id, &|write| unpacked(write.value).1 == consumer && author.has_seen(write.dot));
+        }
+    }
+
+    /// Adds chunks of a copy. `name` converts their dots into those of this store.
+    pub(super) fn restore(&mut self, copy: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+        for chunk in copy {
+            let new = Sequence::<Added>::renamed(chunk, name);
+            let ids = || new.iter().map(Element::position);
+            if let Some((first, last)) = ids().min().zip(ids().max()) {
+                self.change(first, last, &|entries| entries.add(&new));
+            }
+        }
+        self.entries.gather();
+    }
+
+    fn remove(&mut self, id: Id, goes: &dyn Fn(Write<'_>) -> bool) {
+        self.change(id, id, &|entries| entries.retain(Some((&id, &id)), &mut |_, write| !goes(write)));
+    }
+
+    /// Makes a change between two ids, both included, and updates the indexes.
+    fn change(&mut self, first: Id, last: Id, change: &dyn Fn(&mut Sequence<Added>)) {
+        let before = self.owners(first, last);
+        change(&mut self.entries);
+        let after = self.owners(first, last);
+        if before == after {
+            return;
+        }
+        for Owner { id, consumer, .. } in before {
+            self.contested.remove(&id);
+            if let Some(ids) = self.by_consumer.get_mut(&consumer[..]) {
+                ids.remove(id);
+                if ids.is_empty() {
+                    self.by_consumer.remove(&consumer[..]);
+                }
+            }
+        }
+        self.contested.extend(after.iter().filter(|owner| owner.is_contested).map(|owner| owner.id));
+        for run in after.chunk_by(|one, next| one.consumer == next.consumer) {
+            let ids = self.by_consumer.entry(run[0].consumer.to_vec()).or_default();
+            ids.extend(run.iter().map(|owner| owner.id));
+        }
+    }
+
+    fn owners(&self, first: Id, last: Id) -> SmallVec<[Owner; 1]> {
+        let entries = self.entries.from(first).take_while(|entry| entry.compare(&last).is_le());
+        let owners = entries.map(|entry| {
+            let Pending { id, consumer, .. } = pending(&entry);
+            Owner { id, consumer: SmallVec::from_slice(consumer), is_contested: entry.writes().count() > 1 }
+        });
+        owners.collect()
+    }
+}
+
+/// The content of the indexes for one entry.
+#[derive(PartialEq)]
+struct Owner {
+    id: Id,
+    consumer: SmallVec<[u8; 48]>,
+    is_contested: bool,
+}
+
+fn pending<'a>(entry: &Element<'a, Added>) -> Pending<'a> {
+    // The first value is that of the latest delivery.
+    let (time, value) = entry.values().next().unwrap_or_default();
+    let (count, consumer) = unpacked(value);
+    Pending { id: entry.position(), consumer, time, count }
+}
+
+/// Returns the number of deliveries and the consumer.
+fn unpacked(mut value: &[u8]) -> (u64, &[u8]) {
+    (take(&mut value), value)
+}
+
+#[cfg(test)]
+impl PendingList {
+    /// Asserts that the indexes agree with the entries.
+    pub(super) fn check(&self) {
+        let (mut by_consumer, all) = (BTreeMap::<_, Vec<_>>::new(), self.owners(Id::MIN, Id::MAX));
+        all.iter().for_each(|owner| by_consumer.entry(&owner.consumer[..]).or_default().push(owner.id));
+        let listed = self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.from(Id::MIN).collect()));
+        assert_eq!(listed.collect::<BTreeMap<_, _>>(), by_consumer);
+        assert!(all.iter().filter(|owner| owner.is_contested).map(|owner| &owner.id).eq(&self.contested));
+    }
+}
