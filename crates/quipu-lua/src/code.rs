@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use crate::memory::{Charge, Meter};
 use crate::value::Value;
 
 /// The number of results or arguments that stands for all of them, up to the top of the stack.
@@ -212,7 +213,6 @@ pub(crate) enum Capture {
 }
 
 /// A compiled function.
-#[derive(Default)]
 pub(crate) struct Proto {
     pub(crate) code: Rc<[Op]>,
     /// The line of each instruction.
@@ -228,12 +228,32 @@ pub(crate) struct Proto {
     pub(crate) names: Box<[(u32, u8, String)]>,
     /// The name of the program. Empty for functions that this crate defines in Lua.
     pub(crate) source: Rc<str>,
+    pub(crate) size: Charge,
 }
 
 impl Proto {
+    /// Creates a function without instructions.
+    pub(crate) fn empty(meter: &Rc<Meter>) -> Self {
+        Self {
+            code: Rc::default(),
+            lines: Box::default(),
+            constants: Box::default(),
+            protos: Box::default(),
+            captures: Box::default(),
+            parameters: 0,
+            has_varargs: false,
+            registers: 0,
+            names: Box::default(),
+            source: Rc::default(),
+            size: Charge::new(size_of::<Self>(), meter),
+        }
+    }
+
     /// Returns the words with which errors describe an operand, with a space after them.
     pub(crate) fn name(&self, pc: usize, operand: u8) -> String {
-        let found = self.names.iter().find(|(at, number, _)| (*at as usize, *number) == (pc, operand));
+        let first = self.names.partition_point(|(at, ..)| (*at as usize) < pc);
+        let mut names = self.names[first..].iter().take_while(|(at, ..)| *at as usize == pc);
+        let found = names.find(|(_, number, _)| *number == operand);
         found.map(|(.., name)| format!("{name} ")).unwrap_or_default()
     }
 }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use crate::ast::{Block, Expr, Function, Local, Source, Statement};
 use crate::code::{ALL, Capture, Op, Proto};
 use crate::lexer::Problem;
-use crate::memory::Meter;
+use crate::memory::{Charge, Meter};
 use crate::parser::parse;
 use crate::value::{Text, Value};
 
@@ -71,7 +71,13 @@ fn compile_function(function: &Function, source: &Rc<str>, meter: &Rc<Meter>) ->
         Source::Local(local) => Capture::Register(local.register.get()),
         Source::Outer(index) => Capture::Outer(*index),
     };
+    let size = size_of::<Proto>()
+        + size_of_val(&*compiler.code)
+        + size_of_val(&*compiler.lines)
+        + size_of_val(&*compiler.constants)
+        + compiler.names.iter().map(|name| size_of_val(name) + name.2.len()).sum::<usize>();
     Ok(Rc::new(Proto {
+        size: Charge::new(size, meter),
         code: compiler.code.into(),
         lines: compiler.lines.into(),
         constants: compiler.constants.into(),

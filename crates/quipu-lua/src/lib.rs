@@ -31,9 +31,10 @@
 //!
 //! # Limits
 //!
-//! A program runs for a number of steps, and can then be continued or dropped. Large operations cost more steps. The only
-//! one that can take long without a pause is the search for a pattern, which has a limit of its own. No error that stops a
-//! program can be caught by `pcall`. A program that nests calls without end fails, and needs no deep stack of Rust.
+//! A program runs for a number of steps, and can then be continued or dropped. Large operations cost more steps. Library
+//! calls that can take long, such as pattern matching and the encoders, pause too. No error that stops a program can be caught
+//! by `pcall`. A program that nests calls without end fails, and needs no deep stack of Rust. [`Machine::stop`] frees all that a
+//! program has created and no global variable holds.
 //!
 //! # Differences from Lua 5.1
 //!
@@ -42,7 +43,7 @@
 //!
 //! # Code map
 //! - `lexer.rs`, `parser.rs`, `ast.rs`: text to tree. `compiler.rs`, `code.rs`: tree to instructions.
-//! - `machine.rs`, `machine/`, `thread.rs`: their execution. `native.rs`: functions of Rust.
+//! - `machine.rs`, `machine/`, `thread.rs`: their execution. `native.rs`: functions of Rust. `task.rs`: those that pause.
 //! - `value.rs`, `table.rs`, `number.rs`: values. `memory.rs`: limits, and the collection of cycles.
 //! - `library/`: one file for each library. `library/prelude.lua`: the functions that call others.
 
@@ -66,6 +67,7 @@ mod native;
 mod number;
 mod parser;
 mod table;
+mod task;
 mod thread;
 mod value;
 

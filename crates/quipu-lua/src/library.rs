@@ -24,18 +24,20 @@ const PRELUDE: &[u8] = include_bytes!("library/prelude.lua");
 /// Settings that a program can change for itself.
 #[derive(Default)]
 pub(crate) struct Settings {
-    pub(crate) json: json::Settings,
+    pub(crate) json: json::Instances,
     /// The state of `math.random`.
     pub(crate) random: u64,
 }
 
 /// Functions that only the prelude can call, as its arguments.
-static HIDDEN: [Native; 5] = [
+static HIDDEN: [Native; 7] = [
     Native::new("gmatch", strings::search),
     Native::new("gsub", strings::gsub),
     Native::special("resume", Kind::Wrapped),
     Native::new("error", base::error_for_caller),
     Native::new("sort", tables::length_to_sort),
+    Native::new("new", json::new_instance),
+    Native::new("choose", json::choose_instance),
 ];
 
 struct NoHost;

@@ -16,6 +16,7 @@ use crate::library;
 use crate::memory::Meter;
 use crate::native::{Call, Maker};
 use crate::table::Table;
+use crate::task::Task;
 use crate::thread::{Frame, Then, Thread};
 use crate::value::{Closure, Coroutine, Value};
 
@@ -33,6 +34,15 @@ pub struct Machine {
     pub(crate) thread: Thread,
     /// The threads that wait for a coroutine, innermost last.
     parents: Vec<Parent>,
+    /// The library call that has paused.
+    paused: Option<Paused>,
+    /// The function of threads that have not begun.
+    idle: Rc<Closure>,
+    /// The values that the owner holds between programs.
+    kept: Vec<Value>,
+    /// The bytes in use after the latest program was stopped.
+    settled: usize,
+    is_stopped: bool,
     /// The end of an open list of values.
     top: usize,
     results: Vec<Value>,
@@ -55,6 +65,14 @@ struct Parent {
     is_wrapped: bool,
 }
 
+/// A library call that has paused, with the position of its function, the number of arguments and the use of its results.
+struct Paused {
+    task: Task,
+    at: usize,
+    count: usize,
+    then: Then,
+}
+
 /// A compiled program.
 #[derive(Clone)]
 pub struct Program(Rc<Proto>);
@@ -66,7 +84,7 @@ impl Program {
     }
 
     fn closure(&self) -> Rc<Closure> {
-        Rc::new(Closure { proto: Rc::clone(&self.0), captures: Box::default() })
+        Closure::new(Rc::clone(&self.0), Box::default())
     }
 }
 
@@ -83,6 +101,11 @@ pub enum Progress {
 pub trait Host {
     /// Runs the function with this [number](crate::Native::of_host).
     fn call(&mut self, function: u8, call: &mut Call<'_>) -> Result<(), Error>;
+
+    /// Returns true if the program must pause although it has steps left. Asked after [`Call::interrupt`].
+    fn wants_pause(&self) -> bool {
+        false
+    }
 }
 
 impl Machine {
@@ -91,11 +114,17 @@ impl Machine {
         let meter = Meter::new(seed);
         meter.allow(usize::MAX);
         let globals = Table::new(0, 64, &meter);
+        let idle = Closure::new(Rc::new(Proto::empty(&meter)), Box::default());
         let mut machine = Self {
             strings: Table::new(0, 1, &meter),
             globals,
+            thread: Thread::new(&idle, &meter),
             meter,
-            thread: Thread::new(),
+            paused: None,
+            idle,
+            kept: Vec::new(),
+            settled: 0,
+            is_stopped: true,
             parents: Vec::new(),
             top: 0,
             results: Vec::new(),
@@ -123,6 +152,11 @@ impl Machine {
         Maker(Rc::clone(&self.meter))
     }
 
+    /// Protects a value from collections, which empty the tables that neither a global variable nor the program holds.
+    pub fn keep(&mut self, value: Value) {
+        self.kept.push(value);
+    }
+
     /// Returns the bytes in use.
     pub fn memory(&self) -> usize {
         self.meter.used()
@@ -141,31 +175,31 @@ impl Machine {
     /// Begins a program with arguments, which it finds in `...`.
     pub fn begin_with(&mut self, program: &Program, arguments: &[Value], bytes: usize, seed: u64) {
         self.stop();
+        self.meter.take_work();
         self.meter.allow(bytes);
         self.settings = library::Settings { random: seed, ..Default::default() };
-        (self.is_over, self.steps) = (false, 0);
+        (self.is_over, self.is_stopped, self.steps) = (false, false, 0);
         let closure = program.closure();
         self.thread.stack.push(Value::Function(Rc::clone(&closure)));
         self.thread.stack.extend_from_slice(arguments);
-        // There is room for the first call.
-        let _ = self.enter(closure, 0, arguments.len(), Then::End);
+        let entered = self.enter(closure, 0, arguments.len(), Then::End);
+        debug_assert!(entered.is_ok(), "there is room for the first call");
     }
 
-    /// Ends the program, and frees what it has left.
+    /// Ends the program, and frees what it has left. Its results and the value of its error become invalid.
     pub fn stop(&mut self) {
-        self.is_over = true;
-        let has_cycles = self.meter.has_grown();
-        self.results.clear();
-        self.parents.clear();
-        self.thread.callers.clear();
-        let idle = Thread::new();
-        if !self.thread.frame.code.is_empty() {
-            self.thread.frame = idle.frame;
+        if std::mem::replace(&mut self.is_stopped, true) {
+            return;
         }
-        self.thread.stack.clear();
-        self.thread.waiting = None;
-        if has_cycles {
-            let _ = self.collect();
+        (self.is_over, self.paused, self.top) = (true, None, 0);
+        self.results = Vec::new();
+        self.parents.clear();
+        self.thread.reset(&self.idle);
+        self.settings = library::Settings::default();
+        // Most programs make no cycle, so everything is free already.
+        if self.meter.used() != self.settled {
+            self.collect();
+            self.settled = self.meter.used();
         }
     }
 
@@ -176,12 +210,23 @@ impl Machine {
             if self.steps >= steps {
                 return Ok(Progress::Paused);
             }
-            if let Err(error) = self.execute(host) {
+            let result = match self.paused.take() {
+                Some(paused) => self.continue_native(host, paused),
+                None => self.execute(host),
+            };
+            if let Err(error) = result {
                 self.recover(host, error)?;
             }
-            self.steps += ROUND + self.meter.take_work();
-            if self.meter.is_due() {
-                self.collect()?;
+            self.thread.measure();
+            // A paused call holds values that a collection does not see. It checks the memory limit itself.
+            if self.meter.is_due() && self.paused.is_none() && !self.collect() {
+                self.is_over = true;
+                return Err(Error::out_of_memory());
+            }
+            let is_interrupted = self.meter.is_interrupted();
+            self.steps = self.steps.saturating_add(ROUND + self.meter.take_work());
+            if is_interrupted && !self.is_over && host.wants_pause() {
+                return Ok(Progress::Paused);
             }
         }
         Ok(Progress::Done)
@@ -202,8 +247,8 @@ impl Machine {
         &self.results
     }
 
-    /// Frees what only refers to itself. Fails if too much memory is still in use.
-    pub(crate) fn collect(&mut self) -> Result<(), Error> {
+    /// Frees what only refers to itself. Returns false if too much memory is still in use.
+    fn collect(&mut self) -> bool {
         // Values above the registers are left from earlier calls.
         let end = self.thread.frame.end().max(self.top);
         self.thread.stack.iter_mut().skip(end).for_each(|value| *value = Value::Nil);
@@ -211,10 +256,11 @@ impl Machine {
         self.thread.add_roots(&mut roots);
         for parent in &self.parents {
             parent.thread.add_roots(&mut roots);
+            parent.then.add_roots(&mut roots);
             roots.push(Value::Thread(Rc::clone(&parent.child)));
         }
-        roots.extend(self.results.iter().cloned());
-        if self.meter.collect(roots) { Ok(()) } else { Err(Error::out_of_memory()) }
+        roots.extend(self.results.iter().chain(&self.kept).cloned());
+        self.meter.collect(roots)
     }
 
     /// Executes some instructions.
@@ -304,6 +350,14 @@ impl Machine {
     #[inline]
     fn operand(&self, x: u16) -> &Value {
         if x < CONSTANTS { self.register(x as u8) } else { self.constant((x - CONSTANTS).into()) }
+    }
+}
+
+impl Drop for Machine {
+    /// Frees the global variables too, which refer to themselves.
+    fn drop(&mut self) {
+        self.stop();
+        self.meter.collect(Vec::new());
     }
 }
 

@@ -1,7 +1,7 @@
 //! The memory of a machine: how much it uses, and the collection of what only refers to itself.
 //!
-//! Values are counted references, so most memory is free at once. Tables and captured variables that refer to each other
-//! in a circle are not: a collection marks what the machine can reach, and empties all others.
+//! Values are counted references, so most memory is free at once. Tables, captured variables and coroutines that refer to
+//! each other in a cycle are not: a collection marks what the machine can reach, and empties all others.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -14,9 +14,6 @@ use crate::value::{Coroutine, Value};
 /// Growth after which the next collection begins, in bytes.
 const GROWTH: usize = 8 << 20;
 
-/// Bytes that a program can leave behind without a collection.
-const LEFT: usize = 1 << 20;
-
 /// Fewest objects that are listed before those that are gone are removed from the list.
 const FEWEST: usize = 1 << 10;
 
@@ -26,6 +23,9 @@ const BYTES_PER_STEP: usize = 16;
 /// Steps for long operations after which others get a look at the time.
 const TIRING: u64 = 1 << 16;
 
+/// Most steps of a library call that cannot pause. They take some tenths of a second.
+const MAX_CALL_STEPS: u64 = 1 << 25;
+
 /// Measures the memory of one machine, and the time that its large operations take.
 #[derive(Default)]
 pub(crate) struct Meter {
@@ -33,12 +33,12 @@ pub(crate) struct Meter {
     /// The next collection begins when this much is used.
     alarm: Cell<usize>,
     limit: Cell<usize>,
-    /// The bytes in use when the limit was set.
-    start: Cell<usize>,
     /// Steps for work that is not an instruction.
     work: Cell<u64>,
+    is_interrupted: Cell<bool>,
     tables: RefCell<Listed<TableBody>>,
     variables: RefCell<Listed<Variable>>,
+    coroutines: RefCell<Listed<Coroutine>>,
     /// Values that are being dropped one after the other. Nested ones would need a deep stack.
     dropped: RefCell<Vec<Value>>,
     is_dropping: Cell<bool>,
@@ -46,6 +46,35 @@ pub(crate) struct Meter {
     round: Cell<u32>,
     /// The secret of all hashes. Others could otherwise choose keys that are slow.
     pub(crate) hasher: FixedState,
+}
+
+/// Bytes that count as used until this is dropped.
+pub(crate) struct Charge {
+    bytes: usize,
+    pub(crate) meter: Rc<Meter>,
+}
+
+impl Charge {
+    pub(crate) fn new(bytes: usize, meter: &Rc<Meter>) -> Self {
+        meter.grow(bytes);
+        Self { bytes, meter: Rc::clone(meter) }
+    }
+
+    #[inline]
+    pub(crate) fn set(&mut self, bytes: usize) {
+        if bytes > self.bytes {
+            self.meter.grow(bytes - self.bytes);
+        } else {
+            self.meter.shrink(self.bytes - bytes);
+        }
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.meter.shrink(self.bytes);
+    }
 }
 
 /// A local variable that functions have captured.
@@ -70,14 +99,22 @@ impl<T> Default for Listed<T> {
 impl<T> Listed<T> {
     fn push(&mut self, object: &Rc<T>) {
         if self.all.len() >= self.most {
-            self.all.retain(|object| object.strong_count() > 0);
-            self.most = (2 * self.all.len()).max(FEWEST);
+            self.prune();
         }
         self.all.push(Rc::downgrade(object));
     }
 
-    fn living(&self) -> Vec<Rc<T>> {
-        self.all.iter().filter_map(Weak::upgrade).collect()
+    /// Removes the objects that are gone.
+    fn prune(&mut self) {
+        self.all.retain(|object| object.strong_count() > 0);
+        self.most = (2 * self.all.len()).max(FEWEST);
+        self.all.shrink_to(self.most);
+    }
+
+    /// Calls a function for each object, which may empty it. Returns the number of objects.
+    fn sweep(&self, visit: impl Fn(&T)) -> usize {
+        self.all.iter().filter_map(Weak::upgrade).for_each(|object| visit(&object));
+        self.all.len()
     }
 }
 
@@ -92,14 +129,13 @@ impl Meter {
 
     /// Allows this many bytes beyond those in use.
     pub(crate) fn allow(&self, bytes: usize) {
-        self.start.set(self.used.get());
         self.limit.set(self.used.get().saturating_add(bytes));
         self.alarm.set(self.limit.get().min(self.used.get() + GROWTH));
     }
 
-    /// Returns true if much was used since the limit was set.
-    pub(crate) fn has_grown(&self) -> bool {
-        self.used.get() > self.start.get() + LEFT
+    /// Returns the most bytes that may be in use.
+    pub(crate) fn limit(&self) -> usize {
+        self.limit.get()
     }
 
     pub(crate) fn grow(&self, bytes: usize) {
@@ -113,7 +149,35 @@ impl Meter {
 
     /// Counts the time for reading or writing bytes.
     pub(crate) fn spend(&self, bytes: usize) {
-        self.work.set(self.work.get() + (bytes / BYTES_PER_STEP) as u64);
+        self.count(bytes / BYTES_PER_STEP);
+    }
+
+    /// Counts steps for work that is not an instruction.
+    #[inline]
+    pub(crate) fn count(&self, steps: usize) {
+        self.work.set(self.work.get().saturating_add(steps as u64));
+    }
+
+    /// Makes the machine look at time and memory before the next instruction.
+    pub(crate) fn interrupt(&self) {
+        if !self.is_interrupted.replace(true) {
+            self.work.set(self.work.get().saturating_add(TIRING + 1));
+        }
+    }
+
+    pub(crate) fn is_interrupted(&self) -> bool {
+        self.is_interrupted.get()
+    }
+
+    /// Asks for a collection before the next instruction.
+    pub(crate) fn ask_for_collection(&self) {
+        self.alarm.set(0);
+        self.interrupt();
+    }
+
+    /// Returns true if a library call has worked too long without a pause.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.work.get() > MAX_CALL_STEPS
     }
 
     /// Returns true if the latest instructions took much longer than others.
@@ -123,7 +187,8 @@ impl Meter {
     }
 
     pub(crate) fn take_work(&self) -> u64 {
-        self.work.take()
+        // An interruption is no work.
+        self.work.take().saturating_sub(if self.is_interrupted.take() { TIRING } else { 0 })
     }
 
     /// Returns true if this many more bytes are allowed.
@@ -140,6 +205,10 @@ impl Meter {
         self.tables.borrow_mut().push(table);
     }
 
+    pub(crate) fn add_coroutine(&self, coroutine: &Rc<Coroutine>) {
+        self.coroutines.borrow_mut().push(coroutine);
+    }
+
     /// Empties the objects that cannot be reached from these values. Returns false if more memory than allowed is still in
     /// use.
     pub(crate) fn collect(&self, roots: Vec<Value>) -> bool {
@@ -147,16 +216,27 @@ impl Meter {
         let (round, mut open) = (self.round.get(), roots);
         while let Some(value) = open.pop() {
             value.mark(round, &mut open);
+            self.count(1);
         }
-        let (tables, variables) = (self.tables.borrow().living(), self.variables.borrow().living());
-        for table in tables.iter().filter(|table| table.round.get() != round) {
-            table.clear();
-        }
-        for variable in variables.iter().filter(|variable| variable.round.get() != round) {
-            variable.value.take();
-        }
-        self.spend(BYTES_PER_STEP * (tables.len() + variables.len()));
-        drop((tables, variables));
+        let tables = self.tables.borrow().sweep(|table| {
+            if table.round.get() != round {
+                table.clear();
+            }
+        });
+        let variables = self.variables.borrow().sweep(|variable| {
+            if variable.round.get() != round {
+                variable.value.take();
+            }
+        });
+        let coroutines = self.coroutines.borrow().sweep(|coroutine| {
+            if coroutine.round.get() != round {
+                coroutine.clear();
+            }
+        });
+        self.count(tables + variables + coroutines);
+        self.tables.borrow_mut().prune();
+        self.variables.borrow_mut().prune();
+        self.coroutines.borrow_mut().prune();
         self.alarm.set(self.limit.get().min(self.used.get() + self.used.get().max(GROWTH)));
         self.used.get() <= self.limit.get()
     }
@@ -173,6 +253,7 @@ impl Meter {
                 break;
             }
         }
+        self.dropped.borrow_mut().shrink_to(FEWEST);
         self.is_dropping.set(false);
     }
 }

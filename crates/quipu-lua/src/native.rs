@@ -5,9 +5,13 @@ use std::rc::Rc;
 
 use crate::machine::{Error, Machine};
 use crate::memory::Meter;
-use crate::number::to_integer;
+use crate::number::{steps_to_show, to_integer};
 use crate::table::Table;
+use crate::task::Task;
 use crate::value::{Text, Value};
+
+/// Most results of a function of Rust, as in Lua.
+pub(crate) const MAX_RESULTS: usize = 8000;
 
 /// A function of Rust.
 pub struct Native {
@@ -58,6 +62,8 @@ pub struct Call<'a> {
     pub(crate) first: usize,
     pub(crate) count: usize,
     pub(crate) results: usize,
+    /// The rest of the call, if it has paused.
+    pub(crate) paused: Option<Task>,
 }
 
 /// Makes texts and tables.
@@ -79,6 +85,11 @@ impl Maker {
     pub fn has_room(&self, bytes: usize) -> bool {
         self.0.has_room(bytes)
     }
+
+    /// Returns the most bytes that may be in use, with those that were when the program began.
+    pub fn limit(&self) -> usize {
+        self.0.limit()
+    }
 }
 
 impl Call<'_> {
@@ -99,6 +110,7 @@ impl Call<'_> {
 
     /// Returns an argument that must be a text or a number.
     pub fn bytes(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
+        self.machine.meter.count(steps_to_show(self.get(index)));
         self.get(index).to_bytes().ok_or_else(|| self.wrong_type(index, "string"))
     }
 
@@ -112,6 +124,7 @@ impl Call<'_> {
 
     /// Returns an argument that must be a number.
     pub fn number(&self, index: usize) -> Result<f64, Error> {
+        self.check_time()?;
         self.get(index).to_number().ok_or_else(|| self.wrong_type(index, "number"))
     }
 
@@ -142,6 +155,21 @@ impl Call<'_> {
         let text = Text::from_vec(bytes, &self.machine.meter);
         self.give(Value::Text(text));
         Ok(())
+    }
+
+    /// Fails if the call has worked too long. Calls that cannot pause check this in their loops.
+    #[inline]
+    pub(crate) fn check_time(&self) -> Result<(), Error> {
+        if self.machine.meter.is_exhausted() {
+            Err(Error::end("a library call takes too long"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Makes the machine ask [`Host::wants_pause`](crate::Host::wants_pause) after this call.
+    pub fn interrupt(&self) {
+        self.machine.meter.interrupt();
     }
 
     /// Fails if this many more bytes are not allowed.

@@ -1,6 +1,27 @@
 //! Numbers as text, as C writes and reads them.
 
-use std::fmt::Write;
+use crate::value::Value;
+
+/// The steps for writing the digits of an integer, and of any other number.
+const INTEGER_STEPS: usize = 4;
+pub(crate) const FRACTION_STEPS: usize = 64;
+
+/// Returns the steps for turning a value into a text, beside those for copying it.
+pub(crate) fn steps_to_show(value: &Value) -> usize {
+    match value {
+        Value::Number(number) if is_short_integer(*number) => INTEGER_STEPS,
+        Value::Number(_) => FRACTION_STEPS,
+        _ => 1,
+    }
+}
+
+/// Returns true for an integer that Lua shows with all its digits.
+fn is_short_integer(number: f64) -> bool {
+    let integer = number as i64;
+    integer as f64 == number
+        && integer.unsigned_abs() < 100_000_000_000_000
+        && (integer != 0 || number.is_sign_positive())
+}
 
 /// Parses a number as `strtod` does. Spaces around it are ignored.
 pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
@@ -64,15 +85,18 @@ pub fn to_integer(number: f64) -> i64 {
     if (-END..END).contains(&number) { number as i64 } else { i64::MIN }
 }
 
+/// Returns the bits of a number without its fraction, as a cast to an unsigned type does on most processors in C.
+pub(crate) fn to_unsigned(number: f64) -> u64 {
+    const HALF: u64 = 1 << 63;
+    if number >= HALF as f64 {
+        to_integer(number - HALF as f64) as u64 ^ HALF
+    } else {
+        to_integer(number) as u64
+    }
+}
+
 /// Writes a number with up to 14 digits, as Lua shows it.
 pub(crate) fn show(number: f64) -> String {
-    let integer = number as i64;
-    if integer as f64 == number
-        && integer.unsigned_abs() < 100_000_000_000_000
-        && (integer != 0 || number.is_sign_positive())
-    {
-        return integer.to_string();
-    }
     general(number, 14, false)
 }
 
@@ -80,6 +104,9 @@ pub(crate) fn show(number: f64) -> String {
 pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     if let Some(name) = not_finite(number) {
         return name.to_owned();
+    }
+    if digits >= 14 && !keeps_zeros && is_short_integer(number) {
+        return (number as i64).to_string();
     }
     let digits = digits.max(1);
     let text = format!("{number:.*e}", digits - 1);
@@ -114,11 +141,8 @@ pub(crate) fn fixed(number: f64, digits: usize) -> String {
 }
 
 fn exponent_of(exponent: i32) -> String {
-    let mut text = String::new();
     let sign = if exponent < 0 { '-' } else { '+' };
-    // Writing to a string does not fail.
-    let _ = write!(text, "e{sign}{:02}", exponent.abs());
-    text
+    format!("e{sign}{:02}", exponent.abs())
 }
 
 fn not_finite(number: f64) -> Option<&'static str> {

@@ -15,6 +15,12 @@ const DEEPEST: usize = 190;
 const LOCALS: usize = 200;
 const CAPTURES: usize = 60;
 
+/// Most tokens of a program. Compiling cannot pause, and the tree takes much more memory than the text.
+const MAX_TOKENS: usize = 1 << 20;
+
+/// Comparisons of names that take as long as compiling a token.
+const NAMES_PER_TOKEN: usize = 128;
+
 /// A function whose body is being parsed.
 #[derive(Default)]
 struct Scope {
@@ -35,6 +41,8 @@ pub(crate) struct Parser<'a> {
     ahead: Option<(Token, u32)>,
     scopes: Vec<Scope>,
     depth: usize,
+    /// The work so far, in comparisons of names.
+    work: usize,
 }
 
 /// Parses a whole program. It is a function with any number of arguments.
@@ -47,6 +55,7 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
         ahead: None,
         scopes: vec![scope],
         depth: 0,
+        work: 0,
     };
     parser.advance()?;
     let body = parser.block()?;
@@ -67,6 +76,10 @@ pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
 impl Parser<'_> {
     /// Steps to the next token, and returns the current one.
     fn advance(&mut self) -> Result<Token, Problem> {
+        self.work += NAMES_PER_TOKEN;
+        if self.work > MAX_TOKENS * NAMES_PER_TOKEN {
+            return Err(self.lexer.problem("chunk is too large"));
+        }
         self.line = self.lexer.line;
         let next = match self.ahead.take() {
             Some((token, _)) => token,
@@ -168,6 +181,7 @@ impl Parser<'_> {
     /// Finds a variable from the function at a level. Functions between it and the variable capture it.
     fn find(&mut self, level: usize, name: &Rc<str>) -> Option<Source> {
         let scope = &self.scopes[level];
+        self.work += scope.locals.len() + scope.captures.len();
         if let Some(local) = scope.locals.iter().rev().find(|local| local.name == *name) {
             return Some(Source::Local(Rc::clone(local)));
         }

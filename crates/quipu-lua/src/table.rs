@@ -158,12 +158,25 @@ impl Table {
                 None => parts.list.len() + parts.find(key).ok_or(BadKey::Unknown)? + 1,
             },
         };
-        let list = parts.list.iter().enumerate().skip(begin);
-        if let Some((at, value)) = list.into_iter().find(|(_, value)| !value.is_nil()) {
-            return Ok(Some((Value::Number((at + 1) as f64), value.clone())));
-        }
-        let entries = &parts.entries[begin.saturating_sub(parts.list.len()).min(parts.entries.len())..];
-        Ok(entries.iter().find(|(_, value)| !value.is_nil()).cloned())
+        Ok(self.entry_from(begin).map(|(_, entry)| entry))
+    }
+
+    /// Returns the first entry in a slot or a later one, and the slot after it. The slots of the list come first.
+    fn entry_from(&self, begin: usize) -> Option<(usize, (Value, Value))> {
+        let parts = self.0.parts.borrow();
+        let (list, end) = (parts.list.len(), parts.list.len() + parts.entries.len());
+        let value = |at: usize| if at < list { &parts.list[at] } else { &parts.entries[at - list].1 };
+        let found = (begin..end).find(|at| !value(*at).is_nil());
+        self.0.meter.count(1 + found.unwrap_or(end).saturating_sub(begin) / 4);
+        let at = found?;
+        let key = if at < list { Value::Number((at + 1) as f64) } else { parts.entries[at - list].0.clone() };
+        Some((at + 1, (key, value(at).clone())))
+    }
+
+    /// Returns the number of slots that [`entries`](Self::entries) visits. Removed entries can still have one.
+    pub fn slots(&self) -> usize {
+        let parts = self.0.parts.borrow();
+        parts.list.len() + parts.entries.len()
     }
 
     /// Inserts an element and moves those after it.
@@ -198,17 +211,13 @@ impl Table {
     }
 
     /// Returns all keys with their values.
-    pub fn entries(&self) -> Vec<(Value, Value)> {
-        let mut entries = Vec::new();
-        while let Ok(Some(entry)) = self.next(entries.last().map_or(&Value::Nil, |(key, _)| key)) {
-            entries.push(entry);
-        }
-        entries
-    }
-
-    /// Returns all values.
-    pub fn values(&self) -> Vec<Value> {
-        self.entries().into_iter().map(|(_, value)| value).collect()
+    pub fn entries(&self) -> impl Iterator<Item = (Value, Value)> {
+        let mut slot = 0;
+        std::iter::from_fn(move || {
+            let entry;
+            (slot, entry) = self.entry_from(slot)?;
+            Some(entry)
+        })
     }
 
     /// Adds an element to a new table. An element that is `nil` leaves a hole.
@@ -280,6 +289,7 @@ impl TableBody {
     /// Calls a function for everything that the table holds.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&Value)) {
         let parts = self.parts.borrow();
+        self.meter.count((parts.list.len() + parts.entries.len()) / 2);
         parts.list.iter().for_each(&mut visit);
         for (key, value) in &parts.entries {
             visit(key);
@@ -386,7 +396,7 @@ fn position(number: f64) -> Option<usize> {
 
 fn hash(key: &Value, hasher: &FixedState) -> u64 {
     let number = match key {
-        Value::Text(text) => return hash_text(text.bytes(), hasher),
+        Value::Text(text) => return hash_text(text.read(), hasher),
         // Zero has two forms that are equal.
         Value::Number(number) => (number + 0.0).to_bits(),
         Value::Bool(value) => u64::from(*value),

@@ -2,8 +2,12 @@
 
 use std::rc::Rc;
 
-use crate::code::{Op, Proto};
+use crate::code::Op;
+use crate::memory::{Charge, Meter};
 use crate::value::{Closure, Value};
+
+/// Most values and calls for which an idle thread keeps room.
+const KEPT: usize = 256;
 
 /// A stack of values and calls. The innermost call is apart, because nearly every instruction uses it.
 pub(crate) struct Thread {
@@ -12,6 +16,7 @@ pub(crate) struct Thread {
     pub(crate) callers: Vec<Frame>,
     /// The place for the next values, if the thread has yielded.
     pub(crate) waiting: Option<(usize, Then)>,
+    size: Charge,
 }
 
 /// A call of a function of Lua.
@@ -24,6 +29,7 @@ pub(crate) struct Frame {
     pub(crate) base: usize,
     /// Arguments beyond the parameters.
     pub(crate) rest: Vec<Value>,
+    pub(crate) rest_size: Option<Charge>,
     pub(crate) then: Then,
 }
 
@@ -61,16 +67,33 @@ pub(crate) enum Then {
 }
 
 impl Thread {
-    /// Creates a thread without a function.
-    pub(crate) fn new() -> Self {
-        let proto = Rc::new(Proto::default());
-        let closure = Rc::new(Closure { proto, captures: Box::default() });
+    /// Creates a thread without a function. `idle` is a function without instructions.
+    pub(crate) fn new(idle: &Rc<Closure>, meter: &Rc<Meter>) -> Self {
         Self {
             stack: Vec::new(),
-            frame: Frame::new(closure, 0, Then::End),
+            frame: Frame::new(Rc::clone(idle), 0, Then::End),
             callers: Vec::new(),
             waiting: None,
+            size: Charge::new(0, meter),
         }
+    }
+
+    /// Drops all calls and values.
+    pub(crate) fn reset(&mut self, idle: &Rc<Closure>) {
+        self.callers.clear();
+        self.callers.shrink_to(KEPT);
+        self.frame = Frame::new(Rc::clone(idle), 0, Then::End);
+        self.stack.clear();
+        self.stack.shrink_to(KEPT);
+        self.waiting = None;
+        self.measure();
+    }
+
+    /// Reports the size of the stack to the meter.
+    #[inline]
+    pub(crate) fn measure(&mut self) {
+        let values = self.stack.capacity() * size_of::<Value>();
+        self.size.set(values + self.callers.capacity() * size_of::<Frame>());
     }
 
     /// Adds everything that the thread refers to.
@@ -114,7 +137,7 @@ impl Thread {
 impl Frame {
     pub(crate) fn new(closure: Rc<Closure>, base: usize, then: Then) -> Self {
         let code = Rc::clone(&closure.proto.code);
-        Self { closure, code, pc: 0, base, rest: Vec::new(), then }
+        Self { closure, code, pc: 0, base, rest: Vec::new(), rest_size: None, then }
     }
 
     /// Returns the position after the last register.
@@ -124,9 +147,11 @@ impl Frame {
 }
 
 impl Then {
-    fn add_roots(&self, roots: &mut Vec<Value>) {
-        if let Self::Protected { handler, then, .. } = self {
+    pub(crate) fn add_roots(&self, roots: &mut Vec<Value>) {
+        if let Self::Protected { handler, .. } = self {
             roots.push(handler.clone());
+        }
+        if let Self::Protected { then, .. } | Self::Handled { then, .. } = self {
             then.add_roots(roots);
         }
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use smallvec::SmallVec;
 
 use crate::code::Proto;
-use crate::memory::{Meter, Variable};
+use crate::memory::{Charge, Meter, Variable};
 use crate::native::Native;
 use crate::number::{parse_number, show};
 use crate::table::Table;
@@ -15,6 +15,9 @@ use crate::thread::Thread;
 
 /// Size of texts that need no second allocation.
 const SHORT: usize = 24;
+
+/// The time for parsing a byte of a number, as the number of bytes that are copied in the same time.
+pub(crate) const PARSING: usize = 4;
 
 /// A value of Lua.
 #[derive(Clone, Default)]
@@ -64,7 +67,7 @@ pub struct Coroutine {
     pub(crate) thread: RefCell<Option<Thread>>,
     pub(crate) status: Cell<Status>,
     pub(crate) round: Cell<u32>,
-    pub(crate) meter: Rc<Meter>,
+    pub(crate) size: Charge,
 }
 
 /// The state of a coroutine.
@@ -82,10 +85,11 @@ impl Text {
         Self::wrap(SmallVec::from_slice(bytes), meter)
     }
 
-    pub(crate) fn from_vec(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
+    pub(crate) fn from_vec(mut bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
         if bytes.len() <= SHORT {
             Self::new(&bytes, meter)
         } else {
+            bytes.shrink_to(bytes.len() + bytes.len() / 8 + SHORT);
             Self::wrap(SmallVec::from_vec(bytes), meter)
         }
     }
@@ -99,6 +103,24 @@ impl Text {
     /// Returns the bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.0.bytes
+    }
+
+    /// Returns the bytes, and counts the time for one pass over them.
+    #[inline]
+    pub(crate) fn read(&self) -> &[u8] {
+        self.0.meter.spend(self.0.bytes.len());
+        &self.0.bytes
+    }
+
+    /// Compares the bytes.
+    pub(crate) fn compare(&self, other: &Self) -> std::cmp::Ordering {
+        self.0.meter.spend(self.bytes().len().min(other.bytes().len()));
+        self.bytes().cmp(other.bytes())
+    }
+
+    fn to_number(&self) -> Option<f64> {
+        self.0.meter.spend(PARSING * self.bytes().len());
+        parse_number(self.bytes())
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -125,13 +147,38 @@ impl Drop for TextBody {
     }
 }
 
+impl Closure {
+    pub(crate) fn new(proto: Rc<Proto>, captures: Box<[Rc<Variable>]>) -> Rc<Self> {
+        let closure = Self { proto, captures };
+        closure.proto.size.meter.grow(closure.size());
+        Rc::new(closure)
+    }
+
+    fn size(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.captures)
+    }
+}
+
+impl Drop for Closure {
+    fn drop(&mut self) {
+        self.proto.size.meter.shrink(self.size());
+    }
+}
+
 impl Drop for Coroutine {
     fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+impl Coroutine {
+    /// Drops the stack, unless the coroutine runs.
+    pub(crate) fn clear(&self) {
         if let Some(thread) = self.thread.take() {
             let mut values = Vec::new();
             thread.add_roots(&mut values);
             drop(thread);
-            self.meter.bury(values.into_iter());
+            self.size.meter.bury(values.into_iter());
         }
     }
 }
@@ -165,7 +212,7 @@ impl Value {
     pub fn to_number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
-            Self::Text(text) => parse_number(text.bytes()),
+            Self::Text(text) => text.to_number(),
             _ => None,
         }
     }

@@ -55,6 +55,7 @@ fn endless_programs_are_paused() {
         "while true do pcall(pcall, error) end",
         "for s in ('x'):gmatch('') do while true do end end",
         "load(function() return ' ' end)",
+        "return ('a'):rep(50):find('.-.-.-.-.-.-.-.-b')",
         "local s = ('x'):rep(1e6) while true do local same = s == s .. '' end",
     ] {
         assert_eq!(run(&mut machine, program, SOME), "paused", "{program}");
@@ -76,17 +77,152 @@ fn programs_that_need_too_much_are_stopped() {
         ("local s = ('x'):rep(3e6) return (s:gsub('x', 'xxx'))", "not enough memory"),
         ("local t = {} for i = 1, 40 do t = {t, t} end return cjson.encode(t)", "not enough memory"),
         ("local function f() return 1 + f() end return f()", "test:1: stack overflow"),
-        ("return ('a'):rep(50):find('.-.-.-.-.-.-.-.-b')", "a search for a pattern takes too long"),
-        ("return ('a'):rep(500):find(('a?'):rep(500))", "test:1: pattern too complex"),
+        ("return ('a'):rep(1e5):find(('a?'):rep(1e5))", "test:1: pattern too complex"),
+        ("return ('x'):rep(3e6):match('(((((.*)))))')", "not enough memory"),
+        ("return ('x'):rep(1e6):gsub('.+', ('%0'):rep(1e5))", "not enough memory"),
+        ("return ('%q'):format(('\\0'):rep(3e6))", "not enough memory"),
+        ("return cjson.encode(('\\1'):rep(3e6))", "not enough memory"),
+        ("return cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')", "not enough memory"),
+        ("local t = {} for i = 1, 16 do t = {t, t, t, t} end return cmsgpack.pack(t)", "not enough memory"),
+        (
+            "local function f(...) return 1 + f(...) end return f(('x'):rep(5000):byte(1, -1))",
+            "not enough memory",
+        ),
+        (
+            "local function f(n) if n > 0 then f(n - 1) else coroutine.yield() end end \
+             local t = {} for i = 1, 1000 do t[i] = coroutine.wrap(f) t[i](5000) end",
+            "not enough memory",
+        ),
+        (
+            "local s, t = ('a = b '):rep(2000), {} for i = 1, 1000 do t[i] = loadstring(s) end",
+            "not enough memory",
+        ),
+        ("return (pcall(cmsgpack.unpack, ('\\1'):rep(1e6)))", "[false]"),
+        ("return (pcall(struct.unpack, ('b'):rep(1e6), ('x'):rep(1e6)))", "[false]"),
+        ("return tostring(setmetatable({}, {__tostring = tostring}))", "C stack overflow"),
+        (
+            "local s, t = ('0'):rep(3e6), {} for i = 1, 5000 do t[i] = s end return math.max(unpack(t))",
+            "a library call takes too long",
+        ),
         ("return ", "[]"),
     ] {
         assert_eq!(run(&mut machine, program, MANY), end, "{program}");
         assert!(
-            machine.memory() < before + (1 << 20),
+            machine.memory() < before + (1 << 16),
             "{program} leaves {} bytes",
             machine.memory() - before
         );
     }
+}
+
+/// Each program works for many steps in one call. The machine must pause between them, and give the right result.
+#[test]
+fn long_library_calls_pause() {
+    let mut machine = Machine::new(7);
+    let tree = "local t = {1} for i = 1, 8 do t = {t, t, t, t} end";
+    for (program, end) in [
+        (format!("{tree} return #cjson.decode(cjson.encode(t))"), "[4]"),
+        (format!("{tree} return #cmsgpack.unpack(cmsgpack.pack(t))"), "[4]"),
+        ("return #cjson.encode(('\\1'):rep(1e6))".into(), "[6000002]"),
+        ("local t = {} for i = 1, 2e4 do t[i] = 0.5 end return #table.concat(t)".into(), "[60000]"),
+        ("return #('ab'):rep(1e5):gsub('(a)(b)', '%2%1%0')".into(), "[400000]"),
+        ("return (('a'):rep(1500) .. 'b'):find('a.-c')".into(), "[nil]"),
+        ("return (('a'):rep(9000) .. 'b'):find(('a'):rep(1000) .. 'b', 1, true)".into(), "[8001, 9001]"),
+        (
+            "return pcall(string.find, ('a'):rep(1e6) .. 'b', 'b%')".into(),
+            r#"[false, "malformed pattern (ends with '%')"]"#,
+        ),
+    ] {
+        machine.begin(&machine.compile(program.as_bytes(), "test").unwrap(), 8 * BYTES, 7);
+        let mut longest = 0;
+        loop {
+            let before = machine.steps();
+            let progress = machine.run(&mut NoHost, before + 1).unwrap();
+            longest = longest.max(machine.steps() - before);
+            if progress == Progress::Done {
+                break;
+            }
+        }
+        assert_eq!(format!("{:?}", machine.results()), end, "{program}");
+        assert!(
+            longest < machine.steps() * 2 / 3,
+            "{program}: {longest} of {} steps at once",
+            machine.steps()
+        );
+    }
+}
+
+/// An operation that reads a long text or table costs steps in proportion.
+#[test]
+fn large_operands_cost_steps() {
+    let mut machine = Machine::new(7);
+    for operation in [
+        "s < r",
+        "s <= r",
+        "s + 1",
+        "tonumber(s)",
+        "tonumber(s, 16)",
+        "keys[s]",
+        "next(holes)",
+        "table.maxn(holes)",
+        "unpack(holes, 1, 7000)",
+        "('x'):find('[' .. s .. ']')",
+        "struct.size(spaces)",
+    ] {
+        let program = format!(
+            "local s, r, spaces, keys, holes = ('0'):rep(1e5), ('0'):rep(1e5), (' '):rep(1e5), cjson.new(), {{}} \
+             for i = 1, 2e4 do holes[i] = i end for i = 1, 2e4 do holes[i] = nil end \
+             for i = 1, 1000 do local x = {operation} end"
+        );
+        assert_eq!(run(&mut machine, &program, 2_000_000), "paused", "{operation}");
+    }
+}
+
+#[test]
+fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
+    let mut machine = Machine::new(7);
+    for pattern in ["(.-):", "(.*):", "([^:]+):(.*)", "%w*="] {
+        let program = format!("return ('x'):rep(1e5):match('{pattern}')");
+        assert_eq!(run(&mut machine, &program, 2_000_000), "[nil]", "{pattern}");
+    }
+    assert_eq!(run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME), r#"[2, 8, "aa"]"#);
+}
+
+#[test]
+fn programs_leave_no_cycles() {
+    let mut machine = Machine::new(7);
+    for cycle in [
+        "local function f(n) return n > 0 and f(n - 1) end f(2)",
+        "local f, g function f() return g end function g() return f end",
+        "local t = {} t.t = t",
+        "local t = {} t[t] = true",
+        "local t = {} setmetatable(t, t)",
+        "local t = {} t.f = function() return t end",
+        "coroutine.wrap(function() local me = coroutine.running() coroutine.yield() end)()",
+        "local c = coroutine.create(function(me) coroutine.yield() end) coroutine.resume(c, c)",
+        "local t = {} t.t = t for word in ('a b'):gmatch('%a') do t[word] = cjson.new() end",
+    ] {
+        for end in [
+            "return 1",
+            "local r = {} r.r = r return r",
+            "local e = {} e.e = e error(e)",
+            "while true do end",
+        ] {
+            // The first run grows the stack.
+            let sizes = [0; 3].map(|_| {
+                let program = machine.compile(format!("{cycle} {end}").as_bytes(), "test").unwrap();
+                machine.begin(&program, BYTES, 7);
+                let ended = machine.run(&mut NoHost, 5000).is_ok();
+                assert_eq!(ended, !end.contains("error"));
+                machine.stop();
+                machine.memory()
+            });
+            assert_eq!(sizes[1], sizes[2], "{cycle} {end}");
+        }
+    }
+    let program = "for i = 1, 1000 do local t = {} t.t = t end \
+                   local before = collectgarbage('count') collectgarbage() return before - collectgarbage('count') > 50";
+    assert_eq!(run(&mut machine, program, MANY), "[true]");
 }
 
 #[test]

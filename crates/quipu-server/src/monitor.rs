@@ -1,5 +1,6 @@
 //! `MONITOR`: every command as a line of text.
 
+use std::fmt::Display;
 use std::rc::Rc;
 
 use crate::channels::Message;
@@ -8,9 +9,16 @@ use crate::session::Session;
 
 /// Sends a command to all clients that use `MONITOR`.
 pub(crate) fn show(server: &mut Server, session: &Session, words: &[&[u8]]) {
+    show_from(server, session.database, &session.client.address, words);
+}
+
+/// Does the same for a command from any source: an address, or `lua`.
+pub(crate) fn show_from(server: &mut Server, database: usize, source: &dyn Display, words: &[&[u8]]) {
+    if server.monitors.is_empty() {
+        return;
+    }
     let now = server.site.store.now();
-    let mut line =
-        format!("+{}.{:06} [{} {}]", now / 1000, now % 1000 * 1000, session.database, session.client.address);
+    let mut line = format!("+{}.{:06} [{database} {source}]", now / 1000, now % 1000 * 1000);
     let secrets = secrets_from(words);
     for (at, word) in words.iter().enumerate() {
         let word = if at >= secrets { "(redacted)".into() } else { quoted(word) };

@@ -3,19 +3,30 @@
 //! While a script is paused, the store must not change. Commands on the content wait for its end, or are refused with
 //! `BUSY` after a while. Nothing is committed, and messages of other sites wait.
 
+use std::cell::Cell;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use quipu_store::{Caller, Command, Output, Script, Store};
+use quipu_store::{Caller, Command, Gauges, Output, Script, Store};
 
 use crate::acl::Occasion;
-use crate::clock;
 use crate::commands::Known;
 use crate::ranges::IN_SCRIPT;
+use crate::reports::Level;
 use crate::server::Server;
 use crate::session::{After, Session};
+use crate::{clock, monitor};
 
 /// Interval at which those who wait for a script look whether it has ended.
 pub(crate) const PAUSE: Duration = Duration::from_millis(5);
+
+/// The time after which a pipeline of scripts lets other clients run.
+const MAX_TURN: Duration = Duration::from_millis(50);
+
+thread_local! {
+    /// The time that scripts have run since the latest such break.
+    static TURN: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
 
 /// The errors of commands that a script or a function has kept waiting. Clients know them from Redis.
 const BUSY: [&str; 2] = [
@@ -86,6 +97,28 @@ impl Server {
         }
     }
 
+    /// Returns the measures for the budgets of scripts.
+    pub(crate) fn gauges(&self) -> Gauges {
+        static BEGIN: OnceLock<Instant> = OnceLock::new();
+        Gauges { clock: || BEGIN.get_or_init(clock::instant).elapsed(), allocated: self.config.allocated }
+    }
+
+    /// Passes `maxmemory` to the store, and writes the messages of `redis.log`. Scripts of other sites need this periodically.
+    pub(crate) fn tend_scripts(&mut self) {
+        let most = usize::try_from(self.config.max_memory).ok().filter(|most| *most > 0);
+        self.site.store.limit_scripts(most);
+        let log = self.site.store.take_script_log();
+        for (level, text) in log.messages {
+            let levels = [Level::Debug, Level::Verbose, Level::Notice];
+            let level = levels.get(usize::from(level)).copied().unwrap_or(Level::Warning);
+            self.reports.tell(level, format!("script: {text}"));
+        }
+        if log.dropped > 0 {
+            self.reports
+                .tell(Level::Notice, format!("scripts log too much: {} messages were dropped", log.dropped));
+        }
+    }
+
     /// Forgets the paused script of a client that has left. Its changes stay, as after an error.
     pub(crate) fn drop_script(&mut self, client: u64) {
         if self.script.as_ref().is_some_and(|script| script.client == client) {
@@ -113,6 +146,10 @@ impl Client<'_> {
             None => Some("ERR the client of this script was disconnected".to_owned()),
         }
     }
+
+    fn show(&mut self, words: &[&[u8]]) {
+        monitor::show_from(self.server, self.database, &"lua", words);
+    }
 }
 
 impl Caller for Client<'_> {
@@ -128,7 +165,8 @@ impl Caller for Client<'_> {
         if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), words)) {
             return out.error(IN_SCRIPT);
         }
-        if let Some(problem) = server.refusal(command.writes, command.call_grows(words)) {
+        let grows = command.call_grows(words) && !server.site.store.allows_oom();
+        if let Some(problem) = server.refusal(command.writes, grows) {
             return out.error(&problem);
         }
         server.note_reads(self.id, self.database, command, words);
@@ -145,6 +183,36 @@ impl Caller for Client<'_> {
         if let Some(before) = before {
             server.report(before);
         }
+        self.show(words);
+    }
+
+    fn admit(&mut self, words: &[&[u8]]) -> Result<(), String> {
+        if let Some(problem) = Known::find(words).and_then(|command| self.denial(command, words)) {
+            return Err(problem);
+        }
+        self.show(words);
+        Ok(())
+    }
+
+    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
+        let (command, acl) = (Known::find(words)?, &self.server.acl);
+        let client = self.server.clients.get(&self.id);
+        Some(
+            !acl.is_on
+                || client.is_some_and(|client| acl.users.allows(&client.user.borrow(), command, words)),
+        )
+    }
+
+    fn database(&self) -> usize {
+        self.database
+    }
+
+    fn is_full(&self) -> bool {
+        self.server.site.refusal(true).is_some()
+    }
+
+    fn gauges(&self) -> Option<Gauges> {
+        Some(self.server.gauges())
     }
 
     fn call_other(&mut self, words: &[&[u8]], out: &mut dyn Output) -> bool {
@@ -156,9 +224,7 @@ impl Caller for Client<'_> {
         match (command.map(Known::name), words) {
             (Some("publish"), [_, channel, payload]) => {
                 out.integer(self.server.publish(channel, payload));
-            }
-            (Some("select"), [_, database]) if *database == self.database.to_string().as_bytes() => {
-                out.status("OK");
+                self.show(words);
             }
             (Some(_), _) => out.error("ERR This Redis command is not allowed from script"),
             _ => return false,
@@ -167,9 +233,22 @@ impl Caller for Client<'_> {
     }
 }
 
+/// Counts the time of a script that has not paused. Returns true if other clients must get their turn.
+fn ends_turn(time: Duration) -> bool {
+    let total = TURN.take() + time;
+    if total <= MAX_TURN {
+        TURN.set(total);
+    }
+    total > MAX_TURN
+}
+
 impl Session {
     /// Executes a script, or its first part.
     pub(crate) fn run_script(&mut self, server: &mut Server, command: &Command, words: &[&[u8]]) {
+        monitor::show(server, self, words);
+        if server.ranges.is_some() && server.site.store.refuses_cluster(command, words[1]) {
+            return self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
+        }
         if server.site.is_guest() && self.forward(server, command, words) {
             return;
         }
@@ -192,6 +271,8 @@ impl Session {
             server.script = Some(Running { function, since, client, has_written, is_killed: false });
             self.after = After::Script(Box::new(script));
             return;
+        } else if ends_turn(script.time()) {
+            self.after = After::Yield;
         }
         self.note_script(server, &script);
     }
@@ -217,6 +298,7 @@ impl Session {
         let id = self.client.id;
         let is_done = script.run(&mut Client { server, id, database: self.database }, &mut self.out);
         server.tell_stale(Some(id));
+        server.tend_scripts();
         is_done
     }
 

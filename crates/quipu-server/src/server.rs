@@ -385,6 +385,7 @@ impl Server {
         }
         self.measure_memory();
         self.limit_forwarded_replies();
+        self.tend_scripts();
         let disk = self.log.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
         for warning in disk.take_warnings() {

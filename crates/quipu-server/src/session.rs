@@ -22,6 +22,8 @@ pub(crate) enum After {
     /// Continues.
     #[default]
     Go,
+    /// Continues after other clients have had their turn.
+    Yield,
     /// Sends its replies and ends.
     Close,
     /// Replies once the goal is reached, or the time in milliseconds is over. 0 means no limit.
@@ -329,7 +331,9 @@ impl Session {
             }
         }
         // After RESET, the client itself is no monitor.
-        if !server.monitors.is_empty() && !command.is(commands::UNSEEN) {
+        // A script is shown before its commands.
+        let is_script = command.of_store().is_some_and(Command::is_script);
+        if !server.monitors.is_empty() && !command.is(commands::UNSEEN) && !is_script {
             monitor::show(server, self, words);
         }
         if let Some(begin) = begin {

@@ -137,11 +137,14 @@ fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> R
     }
     let start = session.out.bytes.len();
     match session.execute(server, words) {
-        After::Go => {
+        after @ (After::Go | After::Yield) => {
             if session.out.bytes.get(start) == Some(&b'-') {
                 server.usage.note_error(&session.out.bytes[start..]);
             }
             session.hush(start);
+            if matches!(after, After::Yield) {
+                return Err(Stop::Full);
+            }
         }
         After::Close => return Err(Stop::Close),
         After::Wait(goal, millis) => return Err(Stop::Wait(goal, millis)),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
-use quipu_store::{Caller, Command, Output, Recording, Replies, Reply, Store, play};
+use quipu_store::{Caller, Command, Gauges, Output, Recording, Replies, Reply, Store, play};
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
@@ -63,6 +63,12 @@ impl Task {
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
     fn refuse(&self, user: &str, words: &[&[u8]]) -> Option<String>;
+
+    /// Returns true if a user may run a command, or `None` if there is no such command. The empty name may run all.
+    fn allows(&self, user: &str, words: &[&[u8]]) -> Option<bool>;
+
+    /// Returns the host's measures for the budgets of scripts.
+    fn gauges(&self) -> Gauges;
 }
 
 impl Site {
@@ -255,7 +261,7 @@ impl Caller for Client<'_> {
     }
 
     fn call(&mut self, command: &'static Command, words: &[&[u8]], out: &mut dyn Output) {
-        if self.site.refusal(command.call_grows(words)).is_some() {
+        if self.site.refusal(command.call_grows(words) && !self.site.store.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Some(problem) = self.refusal(words) {
@@ -269,6 +275,33 @@ impl Caller for Client<'_> {
             None => self.site.store.run(command, &words[1..], out),
         }
         self.site.store.select_all();
+    }
+
+    fn admit(&mut self, words: &[&[u8]]) -> Result<(), String> {
+        self.refusal(words).map_or(Ok(()), Err)
+    }
+
+    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
+        self.site
+            .guard
+            .as_ref()
+            .map_or_else(|| self.site.store.allows(words), |guard| guard.allows(self.user, words))
+    }
+
+    fn database(&self) -> usize {
+        self.database
+    }
+
+    fn is_full(&self) -> bool {
+        self.site.refusal(true).is_some()
+    }
+
+    fn is_remote(&self) -> bool {
+        true
+    }
+
+    fn gauges(&self) -> Option<Gauges> {
+        self.site.guard.as_ref().map(|guard| guard.gauges())
     }
 
     fn call_other(&mut self, words: &[&[u8]], out: &mut dyn Output) -> bool {

@@ -109,5 +109,5 @@ pub use lookups::Lookups;
 pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub use remains::Remains;
-pub use script::{Caller, Hash, Script};
+pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
 pub use store::{Forced, Home, Order, Policy, Receipt, Stale, Store};

@@ -23,6 +23,18 @@ pub trait Output {
     fn double(&mut self, value: f64) {
         self.number(&text_of(value));
     }
+    /// A boolean. In RESP2 it is 0 or 1.
+    fn boolean(&mut self, value: bool) {
+        self.integer(value.into());
+    }
+    /// An integer of any size. In RESP2 it is a byte string.
+    fn big_number(&mut self, digits: &str) {
+        self.bulk(digits.as_bytes());
+    }
+    /// A text that clients show as it is, with a format such as `txt`. In RESP2 it is a byte string.
+    fn verbatim(&mut self, _format: [u8; 3], text: &[u8]) {
+        self.bulk(text);
+    }
     /// A null in place of a value.
     fn null(&mut self);
     /// A null in place of a list.
@@ -188,6 +200,10 @@ enum Part<'a> {
     Number(&'a str),
     Streams(usize),
     Stream,
+    // Format 6.
+    Boolean(bool),
+    BigNumber(&'a str),
+    Verbatim([u8; 3], &'a Bytes),
 }
 
 /// Replies as bytes, which another site can [play].
@@ -220,7 +236,8 @@ impl Recording {
     }
 
     fn add(&mut self, part: &Part<'_>) {
-        let end = self.0.len() + if let Part::Bulk(value) = part { value.len() } else { 0 };
+        let end = self.0.len()
+            + if let Part::Bulk(value) | Part::Verbatim(_, value) = part { value.len() } else { 0 };
         if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
             self.1 = Room::Exceeded;
             return;
@@ -290,6 +307,18 @@ impl Output for Recording {
     fn stream(&mut self) {
         self.add(&Part::Stream);
     }
+
+    fn boolean(&mut self, value: bool) {
+        self.add(&Part::Boolean(value));
+    }
+
+    fn big_number(&mut self, digits: &str) {
+        self.add(&Part::BigNumber(digits));
+    }
+
+    fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
+        self.add(&Part::Verbatim(format, Bytes::new(text)));
+    }
 }
 
 /// Writes the replies of a [`Recording`]. Damaged bytes end it.
@@ -310,6 +339,9 @@ pub fn play(mut recording: &[u8], out: &mut dyn Output) {
             Part::Number(text) => out.number(text),
             Part::Streams(streams) => out.streams(streams),
             Part::Stream => out.stream(),
+            Part::Boolean(value) => out.boolean(value),
+            Part::BigNumber(digits) => out.big_number(digits),
+            Part::Verbatim(format, text) => out.verbatim(format, text),
         }
         recording = rest;
     }

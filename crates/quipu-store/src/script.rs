@@ -6,24 +6,29 @@
 //! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each begins with the
 //! settings of the libraries. So one interpreter serves all stores of a thread.
 
+mod cache;
+mod context;
 mod engine;
+mod flags;
 mod functions;
 mod library;
 mod registry;
 mod replies;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use quipu_lua::Progress;
 
 use crate::commands::Failure;
 use crate::{Command, Output, Store};
-use engine::{Engine, options};
+use cache::Cache;
+pub use context::ScriptLog;
+use context::{Context, State};
+use engine::Engine;
+use flags::Flags;
 use functions::Libraries;
-use library::Context;
-use registry::Registry;
-use replies::reply;
+use replies::{Types, reply};
 
 /// Most steps of a script. They take a few seconds.
 const STEPS: u64 = 500_000_000;
@@ -31,16 +36,23 @@ const STEPS: u64 = 500_000_000;
 /// Steps between two looks at other clients. They take a few milliseconds.
 const SLICE: u64 = 1_000_000;
 
-/// Most parts of a script that runs without a pause. They take less than a second.
-const WITHOUT_PAUSE: usize = 50;
+/// Most steps of a script that runs without a pause. They take less than a second.
+const WITHOUT_PAUSE: u64 = 50 * SLICE;
+
+/// Most time of a script, and of one that runs without a pause. Only slow commands let a script reach these before its steps end.
+const MAX_TIME: Duration = Duration::from_secs(60);
+const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
+
+/// The first format whose recorded replies have booleans, big numbers and verbatim strings.
+const ALL_TYPES: u8 = 6;
+
+const NO_ROOM: &str =
+    "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
 
 const TOO_LONG: &str = "the script runs too long for a transaction, or for another site, and was stopped";
 
 /// Most bytes that a script may use.
 const MEMORY: usize = 64 << 20;
-
-/// Most scripts that stay known without `SCRIPT LOAD`, as in Redis.
-const EVALUATED: usize = 500;
 
 /// The SHA1 hash of a script, in hexadecimal digits.
 pub type Hash = [u8; 40];
@@ -48,12 +60,23 @@ pub type Hash = [u8; 40];
 /// The scripts that a store knows.
 #[derive(Default)]
 pub(crate) struct Scripts {
-    /// The texts, and whether `SCRIPT LOAD` has brought them.
-    texts: BTreeMap<Hash, (Arc<[u8]>, bool)>,
-    /// The others, oldest first.
-    evaluated: VecDeque<Hash>,
+    cache: Cache,
+    log: ScriptLog,
+    /// True while a script with the flag `allow-oom` runs.
+    allows_oom: bool,
+    /// The host's limit for all memory, if it has one.
+    max_memory: Option<usize>,
     /// The libraries of functions, once they were needed after a change of the reserved key.
     pub(crate) libraries: OnceLock<Libraries>,
+}
+
+/// The host's measures for the budgets of scripts. They decide only when a script pauses or is stopped.
+#[derive(Clone, Copy, Debug)]
+pub struct Gauges {
+    /// Returns the time since any fixed moment.
+    pub clock: fn() -> Duration,
+    /// Returns the bytes that the process has allocated.
+    pub allocated: Option<fn() -> u64>,
 }
 
 /// The one who executes the commands of a script.
@@ -71,6 +94,36 @@ pub trait Caller {
         let _ = (words, out);
         false
     }
+
+    /// Checks a command that the script answers itself, such as `TIME`. Fails with the error reply.
+    fn admit(&mut self, _words: &[&[u8]]) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns true if the script's user may run a command, or `None` if there is no such command.
+    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
+        Command::find(words.first()?).map(|_| true)
+    }
+
+    /// Returns the database of the script's client.
+    fn database(&self) -> usize {
+        0
+    }
+
+    /// Returns true if commands that need more memory are refused.
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the reply goes to another site.
+    fn is_remote(&self) -> bool {
+        false
+    }
+
+    /// Returns the host's measures. Without them, only steps and pending changes limit a script.
+    fn gauges(&self) -> Option<Gauges> {
+        None
+    }
 }
 
 impl Caller for Store {
@@ -84,12 +137,9 @@ pub struct Script {
     engine: Engine,
     /// The hash of the script, or the name of the function.
     name: String,
-    is_read_only: bool,
-    /// True if the script has asked for the types of RESP3.
-    is_third: bool,
-    has_written: bool,
-    /// The functions of the library that runs, if one does.
-    registry: Option<Registry>,
+    state: State,
+    /// The time that its parts have taken.
+    time: Duration,
 }
 
 /// Returns the hash of a script.
@@ -160,56 +210,35 @@ impl Store {
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
     pub fn load_script(&mut self, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
-        Engine::take(&mut self.rng).check(&hash, text).map_err(|failure| failure.to_string())?;
-        self.scripts.add(hash, text, true);
+        let checked = Engine::take(&mut self.rng).prepare(&hash, text);
+        checked.and_then(|_| self.scripts.cache.load(hash, text)).map_err(|failure| failure.to_string())?;
         Ok(hash)
     }
 
     /// Returns true if a script with this hash is known.
     pub fn has_script(&self, hash: &[u8]) -> bool {
-        self.scripts.find(hash).is_some()
+        self.script_text(hash).is_some()
     }
 
     /// Returns the text of a script.
     pub fn script_text(&self, hash: &[u8]) -> Option<&[u8]> {
-        self.scripts.find(hash).map(|(_, text)| &text[..])
-    }
-
-    /// Returns true if a script, or the one with this hash, says that it only reads.
-    pub(crate) fn is_reader(&self, script: &[u8]) -> bool {
-        let text = self.script_text(script).unwrap_or(script);
-        text.starts_with(b"#!") && options(text).unwrap_or(false)
+        self.scripts.cache.find(hash).map(|(_, text)| text)
     }
 
     /// Forgets all scripts.
     pub fn forget_scripts(&mut self) {
-        self.scripts = Scripts::default();
-    }
-}
-
-impl Scripts {
-    fn add(&mut self, hash: Hash, text: &[u8], is_loaded: bool) {
-        if let Some((_, was_loaded)) = self.texts.get_mut(&hash) {
-            *was_loaded |= is_loaded;
-            return;
-        }
-        self.texts.insert(hash, (text.into(), is_loaded));
-        if is_loaded {
-            return;
-        }
-        self.evaluated.push_back(hash);
-        if self.evaluated.len() > EVALUATED
-            && let Some(oldest) = self.evaluated.pop_front()
-            && self.texts.get(&oldest).is_some_and(|(_, is_loaded)| !is_loaded)
-        {
-            self.texts.remove(&oldest);
-        }
+        self.scripts.cache = Cache::default();
+        Engine::take(&mut self.rng).forget_programs();
     }
 
-    fn find(&self, hash: &[u8]) -> Option<(Hash, &Arc<[u8]>)> {
-        let mut key: Hash = hash.try_into().ok()?;
-        key.make_ascii_lowercase();
-        self.texts.get(&key).map(|(text, _)| (key, text))
+    /// Sets the host's limit for all memory. No script may add more than that, unless it is less than a script's own memory.
+    pub const fn limit_scripts(&mut self, max_memory: Option<usize>) {
+        self.scripts.max_memory = max_memory;
+    }
+
+    /// Takes the messages of `redis.log`.
+    pub fn take_script_log(&mut self) -> ScriptLog {
+        std::mem::take(&mut self.scripts.log)
     }
 }
 
@@ -231,46 +260,66 @@ impl Script {
             return Self::of_function(store, script, (keys, rest), kind.is_read_only);
         }
         let mut engine = Engine::take(&mut store.rng);
-        let (hash, is_read_only) = if kind.source == Source::Hash {
-            let (hash, text) = store.scripts.find(script).ok_or(Failure::NO_SCRIPT)?;
+        let (hash, flags) = if kind.source == Source::Hash {
+            let (hash, text) = store.scripts.cache.find(script).ok_or(Failure::NO_SCRIPT)?;
             (hash, engine.prepare(&hash, text)?)
         } else {
             let hash = hash(script);
-            let is_read_only = engine.prepare(&hash, script)?;
-            store.scripts.add(hash, script, false);
-            (hash, is_read_only)
+            let flags = engine.prepare(&hash, script)?;
+            store.scripts.cache.add(hash, script);
+            (hash, flags)
         };
         engine.begin(keys, rest, store.rng.u64(..));
-        let name = String::from_utf8_lossy(&hash).into_owned();
-        Ok(Self::new(engine, name, is_read_only || kind.is_read_only))
+        Self::new(engine, String::from_utf8_lossy(&hash).into_owned(), flags, kind.is_read_only)
     }
 
-    const fn new(engine: Engine, name: String, is_read_only: bool) -> Self {
-        Self { engine, name, is_read_only, is_third: false, has_written: false, registry: None }
+    /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
+    fn new(engine: Engine, name: String, flags: Flags, is_read_only: bool) -> Result<Self, Failure> {
+        if is_read_only && flags.is_writer() {
+            return Err(Failure::new("ERR Can not execute a script with write flag using *_ro command."));
+        }
+        Ok(Self { engine, name, state: State::new(flags, is_read_only), time: Duration::ZERO })
     }
 
-    /// Runs the script until it has made a number of steps. Returns true if it has ended.
-    fn advance(&mut self, caller: &mut dyn Caller, steps: u64) -> Result<bool, quipu_lua::Error> {
-        caller.store().decisions.are_made = true;
-        let mut context = Context {
-            caller,
-            is_read_only: self.is_read_only,
-            is_third: &mut self.is_third,
-            has_written: &mut self.has_written,
-            registry: self.registry.as_mut(),
-        };
-        let progress = self.engine.machine.run(&mut context, steps);
-        context.caller.store().decisions.are_made = false;
+    /// Runs the script until it has made a number of steps. Returns true if it has ended. `now` is the time of the host.
+    fn advance(
+        &mut self,
+        caller: &mut dyn Caller,
+        steps: u64,
+        now: Duration,
+    ) -> Result<bool, quipu_lua::Error> {
+        let store = caller.store();
+        (store.decisions.are_made, store.scripts.allows_oom) = (true, self.state.flags.allows_oom());
+        let progress = self.engine.machine.run(&mut Context::new(caller, &mut self.state, now), steps);
+        let store = caller.store();
+        (store.decisions.are_made, store.scripts.allows_oom) = (false, false);
         progress.map(|progress| progress == Progress::Done)
     }
 
     /// Runs the script for some milliseconds. Returns true if it has ended, and has written the reply.
     pub fn run(&mut self, caller: &mut dyn Caller, out: &mut dyn Output) -> bool {
-        let steps = self.engine.machine.steps() + SLICE;
-        match self.advance(caller, steps) {
-            Ok(false) if steps < STEPS => return false,
+        let (steps, flags) = (self.engine.machine.steps(), self.state.flags);
+        if steps == 0 && flags.is_writer() && !flags.allows_oom() && caller.is_full() {
+            out.error(NO_ROOM);
+            return true;
+        }
+        let clock = caller.gauges().map(|gauges| gauges.clock);
+        let now = || clock.map_or(Duration::ZERO, |clock| clock());
+        let begin = now();
+        let progress = self.advance(caller, steps + SLICE, begin);
+        if matches!(progress, Ok(true)) {
+            let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
+            reply(
+                self.engine.machine.results().first(),
+                Types { is_third: self.state.is_third, are_all_known },
+                out,
+            );
+        }
+        self.time += now().saturating_sub(begin);
+        match progress {
+            Ok(false) if self.is_within(STEPS, MAX_TIME) => return false,
             Ok(false) => self.stop("the script runs too long and was stopped", out),
-            Ok(true) => reply(self.engine.machine.results().first(), out),
+            Ok(true) => {}
             Err(error) => out.error(&library::failure_text(&error, &self.name)),
         }
         true
@@ -278,9 +327,20 @@ impl Script {
 
     /// Runs the script to its end, and stops it if that takes too long: nobody else is served meanwhile.
     pub fn run_at_once(&mut self, caller: &mut dyn Caller, out: &mut dyn Output) {
-        if !(0..WITHOUT_PAUSE).any(|_| self.run(caller, out)) {
-            self.stop(TOO_LONG, out);
+        while !self.run(caller, out) {
+            if !self.is_within(WITHOUT_PAUSE, MAX_TIME_WITHOUT_PAUSE) {
+                return self.stop(TOO_LONG, out);
+            }
         }
+    }
+
+    fn is_within(&self, steps: u64, time: Duration) -> bool {
+        self.engine.machine.steps() < steps && self.time < time
+    }
+
+    /// Returns the time that the script has run, by the host's [clock](Gauges::clock).
+    pub const fn time(&self) -> Duration {
+        self.time
     }
 
     /// Ends the script with an error as its reply. Its changes stay.
@@ -292,11 +352,11 @@ impl Script {
 
     /// Returns the name of the function that runs, if it is one of a library.
     pub fn function(&self) -> Option<&str> {
-        self.registry.as_ref().map(|_| &*self.name)
+        self.state.registry.as_ref().map(|_| &*self.name)
     }
 
     /// Returns true if the script has called a command that writes.
     pub const fn has_written(&self) -> bool {
-        self.has_written
+        self.state.has_written
     }
 }

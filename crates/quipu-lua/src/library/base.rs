@@ -1,14 +1,12 @@
 //! Functions without a library, and `coroutine`.
 
-use std::rc::Rc;
-
 use crate::machine::Error;
-use crate::native::{Call, Kind, Native};
+use crate::native::{Call, Kind, MAX_RESULTS, Native};
 use crate::number::parse_in_base;
-use crate::value::{Closure, Status, Value};
+use crate::value::{Closure, PARSING, Status, Value};
 
-/// Most results of `unpack`.
-const UNPACKED: i64 = 8000;
+/// Most bytes of a chunk's name in errors.
+const MAX_NAME: usize = 256;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("assert", assert),
@@ -67,7 +65,14 @@ fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
     let option = if call.get(0).is_nil() { b"collect".into() } else { call.bytes(0)? };
     match &*option {
         b"count" => call.give(call.machine.memory() as f64 / 1024.0),
-        b"collect" | b"step" | b"stop" | b"restart" | b"setpause" | b"setstepmul" => call.give(0.0),
+        b"collect" | b"step" => {
+            let result = if *option == *b"step" { Value::Bool(true) } else { Value::Number(0.0) };
+            call.machine.meter.ask_for_collection();
+            call.give(result);
+        }
+        // These only tune the collector, which the memory limit depends on.
+        b"stop" | b"restart" => call.give(0.0),
+        b"setpause" | b"setstepmul" => call.give(200.0),
         other => {
             let text = format!("invalid option '{}'", String::from_utf8_lossy(other));
             return Err(call.bad_argument(0, &text));
@@ -173,7 +178,7 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
         return call.give_text(b"binary chunks are not supported".to_vec());
     }
     let name = if call.get(1).is_nil() { program.clone() } else { call.text(1)? };
-    let name = String::from_utf8_lossy(name.bytes()).into_owned();
+    let name = String::from_utf8_lossy(&name.bytes()[..name.bytes().len().min(MAX_NAME)]).into_owned();
     let name = match name.strip_prefix(['=', '@']) {
         Some(name) => name.to_owned(),
         None => match name.split_once('\n') {
@@ -181,10 +186,10 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
             None => format!("[string \"{name}\"]"),
         },
     };
-    call.spend(64 * program.bytes().len());
+    call.spend(128 * program.bytes().len());
     call.reserve(32 * program.bytes().len())?;
     match crate::compiler::compile(program.bytes(), &name.into(), &call.machine.meter) {
-        Ok(proto) => call.give(Value::Function(Rc::new(Closure { proto, captures: Box::default() }))),
+        Ok(proto) => call.give(Value::Function(Closure::new(proto, Box::default()))),
         Err(problem) => {
             call.give(Value::Nil);
             call.give_text(problem.into_bytes())?;
@@ -239,7 +244,9 @@ fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
     } else {
         let base = u32::try_from(base).ok().filter(|base| (2..=36).contains(base));
         let base = base.ok_or_else(|| call.bad_argument(1, "base out of range"))?;
-        parse_in_base(&call.bytes(0)?, base)
+        let text = call.bytes(0)?;
+        call.spend(PARSING * text.len());
+        parse_in_base(&text, base)
     };
     call.give(number.map_or(Value::Nil, Value::Number));
     Ok(())
@@ -253,7 +260,7 @@ fn type_of(call: &mut Call<'_>) -> Result<(), Error> {
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
     let (first, last) = (call.integer_or(1, 1)?, call.integer_or(2, table.len() as i64)?);
-    if last.saturating_sub(first) >= UNPACKED {
+    if last.saturating_sub(first) >= MAX_RESULTS as i64 {
         return Err(call.error("too many results to unpack"));
     }
     for index in first..=last {

@@ -1,8 +1,11 @@
 //! `string.format`.
 
+use std::borrow::Cow;
+
 use crate::machine::Error;
 use crate::native::Call;
-use crate::number::{fixed, general, scientific};
+use crate::number::{FRACTION_STEPS, fixed, general, scientific, to_unsigned};
+use crate::value::PARSING;
 
 /// Texts from this length on are not padded, as in Lua.
 const LONG: usize = 100;
@@ -22,6 +25,7 @@ struct Options {
 
 pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
     let format = call.text(0)?;
+    call.spend(PARSING * format.bytes().len());
     let (mut rest, mut result, mut argument) = (format.bytes(), Vec::new(), 0);
     while let [byte, after @ ..] = rest {
         rest = after;
@@ -39,6 +43,7 @@ pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
             rest = after;
             result.extend(convert(call, &options, *letter, argument)?);
             call.reserve(result.len())?;
+            call.check_time()?;
         }
     }
     call.give_text(result)
@@ -83,15 +88,15 @@ fn convert(call: &Call<'_>, options: &Options, letter: u8, argument: usize) -> R
     let precision = options.precision.unwrap_or(6);
     let number = match letter {
         b'c' => return Ok(options.pad(vec![call.integer(argument)? as u8], false)),
-        b'q' => return Ok(quoted(&text(call, argument)?)),
+        b'q' => return quoted(call, &text(call, argument)?),
         b's' => {
             let text = text(call, argument)?;
             if options.precision.is_none() && text.len() >= LONG {
-                return Ok(text);
+                return Ok(text.into_owned());
             }
             // C ends the text at a zero.
-            let end = text.iter().position(|byte| *byte == 0).unwrap_or(text.len());
-            let end = end.min(options.precision.unwrap_or(usize::MAX));
+            let most = options.precision.unwrap_or(usize::MAX);
+            let end = text.iter().take(most).take_while(|byte| **byte != 0).count();
             return Ok(options.pad(text[..end].to_vec(), false));
         }
         b'd' | b'i' => {
@@ -100,7 +105,7 @@ fn convert(call: &Call<'_>, options: &Options, letter: u8, argument: usize) -> R
             return Ok(options.signed(integer < 0, &digits, options.precision.is_none()));
         }
         b'u' | b'o' | b'x' | b'X' => {
-            let integer = call.integer(argument)? as u64;
+            let integer = to_unsigned(call.number(argument)?);
             let prefix = if options.is_alternate && integer != 0 { letter } else { 0 };
             let digits = match letter {
                 b'u' => integer.to_string(),
@@ -124,6 +129,8 @@ fn convert(call: &Call<'_>, options: &Options, letter: u8, argument: usize) -> R
         }
     };
     let size = number.abs();
+    // The time grows with the digits before and after the point.
+    call.machine.meter.count(FRACTION_STEPS + 8 * (precision + libm::ilogb(size).clamp(0, 1024) as usize));
     let digits = match letter.to_ascii_lowercase() {
         b'e' => scientific(size, precision),
         b'f' => fixed(size, precision),
@@ -133,11 +140,11 @@ fn convert(call: &Call<'_>, options: &Options, letter: u8, argument: usize) -> R
     Ok(options.signed(number.is_sign_negative(), &digits, number.is_finite()))
 }
 
-fn text(call: &Call<'_>, argument: usize) -> Result<Vec<u8>, Error> {
+fn text<'a>(call: &'a Call<'_>, argument: usize) -> Result<Cow<'a, [u8]>, Error> {
     if argument >= call.len() {
         return Err(call.bad_argument(argument, "no value"));
     }
-    call.bytes(argument).map(std::borrow::Cow::into_owned)
+    call.bytes(argument)
 }
 
 impl Options {
@@ -175,7 +182,8 @@ impl Options {
 }
 
 /// Writes a text as a program can read it.
-fn quoted(text: &[u8]) -> Vec<u8> {
+fn quoted(call: &Call<'_>, text: &[u8]) -> Result<Vec<u8>, Error> {
+    call.spend(PARSING * text.len());
     let mut result = vec![b'"'];
     for byte in text {
         match byte {
@@ -184,7 +192,8 @@ fn quoted(text: &[u8]) -> Vec<u8> {
             0 => result.extend(b"\\000"),
             _ => result.push(*byte),
         }
+        call.reserve(result.len())?;
     }
     result.push(b'"');
-    result
+    Ok(result)
 }

@@ -1,18 +1,26 @@
 //! `cjson`.
 
-use std::fmt::Write;
-
 use super::json_reader::Reader;
 use crate::machine::Error;
-use crate::native::{Call, Native};
-use crate::number::general;
+use crate::memory::Charge;
+use crate::native::{Call, Maker, Native};
+use crate::number::{general, steps_to_show};
 use crate::table::Table;
+use crate::task::Problem;
 use crate::value::Value;
+
+/// The steps for writing a value, and those that a table adds.
+const VALUE_STEPS: usize = 2;
+const TABLE_STEPS: usize = 10;
+
+/// Bytes of a text that are escaped without a pause.
+const CHUNK: usize = 1 << 16;
 
 /// Deepest nesting, whatever the settings allow. Reading and writing need a part of the stack for each level.
 pub(super) const DEEPEST: i64 = 1000;
 
 /// The settings of `cjson`, with its defaults.
+#[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a function of the library")]
 pub(crate) struct Settings {
     /// Tables with too many holes become objects.
@@ -27,6 +35,8 @@ pub(crate) struct Settings {
     writes_infinite: bool,
     writes_null: bool,
     pub(super) reads_infinite: bool,
+    /// Only tunes the library in Redis.
+    keeps_buffer: bool,
 }
 
 impl Default for Settings {
@@ -41,90 +51,133 @@ impl Default for Settings {
             writes_infinite: false,
             writes_null: false,
             reads_infinite: true,
+            keeps_buffer: true,
         }
+    }
+}
+
+/// The settings of `cjson`, and of the copies that `cjson.new` has made.
+#[derive(Default)]
+pub(crate) struct Instances {
+    first: Settings,
+    others: Vec<(Settings, Charge)>,
+    /// The copy whose function is called next.
+    chosen: Option<usize>,
+}
+
+impl Instances {
+    /// Returns the settings for a call.
+    fn take(&mut self) -> &mut Settings {
+        self.chosen.take().and_then(|at| self.others.get_mut(at)).map_or(&mut self.first, |(own, _)| own)
     }
 }
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("decode", decode),
     Native::new("decode_invalid_numbers", |call| {
-        let value = call.machine.settings.json.reads_infinite;
-        let value = switch(call, value)?;
-        call.machine.settings.json.reads_infinite = value;
-        Ok(())
+        configure(call, |call, own| switch(call, &mut own.reads_infinite))
     }),
     Native::new("decode_max_depth", |call| {
-        let value = call.machine.settings.json.decode_depth;
-        let value = number(call, value, i64::from(i32::MAX))?;
-        call.machine.settings.json.decode_depth = value;
-        Ok(())
+        configure(call, |call, own| number(call, 0, &mut own.decode_depth, 1..=INT))
     }),
     Native::new("encode", encode),
-    Native::new("encode_invalid_numbers", invalid_numbers),
-    Native::new("encode_keep_buffer", |call| switch(call, true).map(|_| ())),
+    Native::new("encode_invalid_numbers", |call| configure(call, invalid_numbers)),
+    Native::new("encode_keep_buffer", |call| {
+        configure(call, |call, own| switch(call, &mut own.keeps_buffer))
+    }),
     Native::new("encode_max_depth", |call| {
-        let value = call.machine.settings.json.encode_depth;
-        let value = number(call, value, i64::from(i32::MAX))?;
-        call.machine.settings.json.encode_depth = value;
-        Ok(())
+        configure(call, |call, own| number(call, 0, &mut own.encode_depth, 1..=INT))
     }),
     Native::new("encode_number_precision", |call| {
-        let value = call.machine.settings.json.digits;
-        let value = number(call, value, 14)?;
-        call.machine.settings.json.digits = value;
-        Ok(())
+        configure(call, |call, own| number(call, 0, &mut own.digits, 1..=14))
     }),
-    Native::new("encode_sparse_array", sparse_array),
-    Native::new("new", new),
+    Native::new("encode_sparse_array", |call| {
+        configure(call, |call, own| {
+            switch(call, &mut own.converts_sparse)?;
+            number(call, 1, &mut own.ratio, 0..=INT)?;
+            number(call, 2, &mut own.safe, 0..=INT)
+        })
+    }),
 ];
 
-/// Sets and returns an integer.
-fn number(call: &mut Call<'_>, old: i64, most: i64) -> Result<i64, Error> {
-    let value = call.integer_or(0, old)?;
-    if !(1..=most).contains(&value) {
-        return Err(call.bad_argument(0, &format!("expected integer between 1 and {most}")));
+/// The largest integer of a setting.
+const INT: i64 = i32::MAX as i64;
+
+/// Adds default settings for a copy of the library, and returns their number.
+pub(super) fn new_instance(call: &mut Call<'_>) -> Result<(), Error> {
+    let size = Charge::new(2 * size_of::<(Settings, Charge)>(), &call.machine.meter);
+    let others = &mut call.machine.settings.json.others;
+    let number = others.len();
+    others.push((Settings::default(), size));
+    call.give(number as f64);
+    Ok(())
+}
+
+/// Makes the next call use the settings of a copy.
+pub(super) fn choose_instance(call: &mut Call<'_>) -> Result<(), Error> {
+    call.machine.settings.json.chosen = Some(call.integer(0)? as usize);
+    Ok(())
+}
+
+fn configure(
+    call: &mut Call<'_>,
+    change: fn(&mut Call<'_>, &mut Settings) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let chosen = call.machine.settings.json.chosen;
+    let mut settings = *call.machine.settings.json.take();
+    change(call, &mut settings)?;
+    call.machine.settings.json.chosen = chosen;
+    *call.machine.settings.json.take() = settings;
+    Ok(())
+}
+
+/// Sets an integer unless the argument is `nil`, and returns it.
+fn number(
+    call: &mut Call<'_>,
+    index: usize,
+    value: &mut i64,
+    range: std::ops::RangeInclusive<i64>,
+) -> Result<(), Error> {
+    *value = call.integer_or(index, *value)?;
+    if !range.contains(value) {
+        let (least, most) = range.into_inner();
+        return Err(call.bad_argument(0, &format!("expected integer between {least} and {most}")));
     }
-    call.give(value as f64);
-    Ok(value)
+    call.give(*value as f64);
+    Ok(())
 }
 
-/// Sets and returns a boolean.
-fn switch(call: &mut Call<'_>, old: bool) -> Result<bool, Error> {
-    let value = if call.is_empty() { old } else { call.get(0).is_true() };
-    call.give(value);
-    Ok(value)
+/// Sets a boolean unless the argument is `nil`, and returns it.
+fn switch(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
+    *value = match call.get(0) {
+        Value::Nil => *value,
+        Value::Bool(new) => *new,
+        _ => match &*call.bytes(0)? {
+            b"on" => true,
+            b"off" => false,
+            other => {
+                return Err(
+                    call.bad_argument(0, &format!("invalid option '{}'", String::from_utf8_lossy(other)))
+                );
+            }
+        },
+    };
+    call.give(*value);
+    Ok(())
 }
 
-fn invalid_numbers(call: &mut Call<'_>) -> Result<(), Error> {
-    if !call.is_empty() {
-        let writes_null = call.get(0).to_bytes().is_some_and(|text| &*text == b"null");
-        let value = call.get(0).is_true();
-        let settings = &mut call.machine.settings.json;
-        (settings.writes_infinite, settings.writes_null) = (value, writes_null);
+fn invalid_numbers(call: &mut Call<'_>, settings: &mut Settings) -> Result<(), Error> {
+    if !call.get(0).is_nil() {
+        settings.writes_null = call.get(0).to_bytes().is_some_and(|text| &*text == b"null");
     }
-    let value = call.machine.settings.json.writes_infinite;
-    call.give(value);
-    Ok(())
-}
-
-fn sparse_array(call: &mut Call<'_>) -> Result<(), Error> {
-    let (ratio, safe) = (call.integer_or(1, 2)?, call.integer_or(2, 10)?);
-    let converts = call.get(0).is_true();
-    let settings = &mut call.machine.settings.json;
-    (settings.converts_sparse, settings.ratio, settings.safe) = (converts, ratio, safe);
-    call.give(converts);
-    call.give(ratio as f64);
-    call.give(safe as f64);
-    Ok(())
-}
-
-/// Returns the library itself. Its settings end with the program.
-fn new(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(call.machine.globals.get_text(b"cjson"));
-    Ok(())
+    if settings.writes_null {
+        return call.give_text(b"null".to_vec());
+    }
+    switch(call, &mut settings.writes_infinite)
 }
 
 fn decode(call: &mut Call<'_>) -> Result<(), Error> {
+    let (settings, maker) = (*call.machine.settings.json.take(), call.maker());
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
@@ -132,68 +185,74 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
     if matches!(text.bytes(), [0, ..] | [_, 0, ..]) {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
-    call.spend(8 * text.bytes().len());
-    let mut reader = Reader::new(text.bytes(), &call.machine.settings.json, call.maker());
-    match reader.document() {
-        Ok(value) => call.give(value),
-        Err(Some(problem)) => return Err(call.error(&problem)),
-        Err(None) => return Err(Error::out_of_memory()),
-    }
-    Ok(())
+    call.start(async move { Ok(vec![Reader::new(text.bytes(), &settings, maker).document().await?]) })
 }
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
+    let (settings, maker) = (*call.machine.settings.json.take(), call.maker());
     if call.len() != 1 {
         return Err(call.bad_argument(0, "expected 1 argument"));
     }
-    let mut text = String::new();
-    let mut bytes = Vec::new();
     let value = call.get(0).clone();
-    Writer { call, text: &mut text, bytes: &mut bytes }.value(&value, 0)?;
-    call.spend(8 * bytes.len());
-    call.give_text(bytes)
+    call.start(async move {
+        let mut writer = Writer { settings, maker, bytes: Vec::new() };
+        writer.value(&value, 0).await?;
+        Ok(vec![writer.maker.finish(writer.bytes)?])
+    })
 }
 
-struct Writer<'a, 'b> {
-    call: &'a Call<'b>,
-    /// A buffer for numbers.
-    text: &'a mut String,
-    bytes: &'a mut Vec<u8>,
+struct Writer {
+    settings: Settings,
+    maker: Maker,
+    bytes: Vec<u8>,
 }
 
-impl Writer<'_, '_> {
-    fn value(&mut self, value: &Value, depth: i64) -> Result<(), Error> {
+fn unsupported(value: &Value, reason: &str) -> Problem {
+    Problem::Raised(format!("Cannot serialise {}: {reason}", value.type_name()))
+}
+
+impl Writer {
+    async fn value(&mut self, value: &Value, depth: i64) -> Result<(), Problem> {
         match value {
             Value::Nil | Value::Null => self.bytes.extend(b"null"),
             Value::Bool(value) => self.bytes.extend(if *value { b"true".as_slice() } else { b"false" }),
             Value::Number(number) => self.number(*number)?,
-            Value::Text(text) => self.quoted(text.bytes()),
-            Value::Table(table) => self.table(table, depth + 1)?,
-            other => return Err(self.unsupported(other, "type not supported")),
+            Value::Text(text) => self.quoted(text.bytes()).await?,
+            Value::Table(table) => Box::pin(self.table(table, depth + 1)).await?,
+            other => return Err(unsupported(other, "type not supported")),
         }
-        self.call.reserve(self.bytes.len())
+        self.maker.work(VALUE_STEPS).await;
+        self.maker.reserve(self.bytes.len())
     }
 
-    fn unsupported(&self, value: &Value, reason: &str) -> Error {
-        self.call.error(&format!("Cannot serialise {}: {reason}", value.type_name()))
-    }
-
-    fn number(&mut self, number: f64) -> Result<(), Error> {
-        let settings = &self.call.machine.settings.json;
+    fn number(&mut self, number: f64) -> Result<(), Problem> {
+        let settings = &self.settings;
         if !number.is_finite() && settings.writes_null {
             self.bytes.extend(b"null");
         } else if !number.is_finite() && !settings.writes_infinite {
-            return Err(self.unsupported(&Value::Number(number), "must not be NaN or Inf"));
+            return Err(unsupported(&Value::Number(number), "must not be NaN or Inf"));
         } else if number.is_nan() {
             self.bytes.extend(b"nan");
         } else {
+            self.maker.0.count(steps_to_show(&Value::Number(number)));
             self.bytes.extend(general(number, settings.digits as usize, false).as_bytes());
         }
         Ok(())
     }
 
-    fn quoted(&mut self, text: &[u8]) {
+    async fn quoted(&mut self, text: &[u8]) -> Result<(), Problem> {
         self.bytes.push(b'"');
+        for chunk in text.chunks(CHUNK) {
+            self.escape(chunk);
+            self.maker.reserve(self.bytes.len())?;
+            self.maker.work(chunk.len() / 4).await;
+        }
+        self.bytes.push(b'"');
+        Ok(())
+    }
+
+    fn escape(&mut self, text: &[u8]) {
+        let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
         for byte in text {
             match byte {
                 b'"' | b'\\' | b'/' => self.bytes.extend([b'\\', *byte]),
@@ -203,62 +262,57 @@ impl Writer<'_, '_> {
                 12 => self.bytes.extend(b"\\f"),
                 b'\r' => self.bytes.extend(b"\\r"),
                 0..=31 | 127 => {
-                    self.text.clear();
-                    // Writing to a string does not fail.
-                    let _ = write!(self.text, "\\u{byte:04x}");
-                    self.bytes.extend(self.text.as_bytes());
+                    self.bytes.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 15)])
                 }
                 _ => self.bytes.push(*byte),
             }
         }
-        self.bytes.push(b'"');
     }
 
-    fn table(&mut self, table: &Table, depth: i64) -> Result<(), Error> {
-        if depth > self.call.machine.settings.json.encode_depth.min(DEEPEST) {
-            return Err(self.call.error(&format!("Cannot serialise, excessive nesting ({depth})")));
+    async fn table(&mut self, table: &Table, depth: i64) -> Result<(), Problem> {
+        if depth > self.settings.encode_depth.min(DEEPEST) {
+            return Err(Problem::Raised(format!("Cannot serialise, excessive nesting ({depth})")));
         }
+        self.maker.work(TABLE_STEPS).await;
         let length = self.length(table)?;
         if length > 0 {
             for index in 1..=length {
                 self.bytes.push(if index == 1 { b'[' } else { b',' });
-                self.value(&table.get(&Value::Number(index as f64)), depth)?;
+                self.value(&table.get(&Value::Number(index as f64)), depth).await?;
             }
             self.bytes.push(b']');
             return Ok(());
         }
         self.bytes.push(b'{');
-        let (mut key, mut is_first) = (Value::Nil, true);
-        while let Ok(Some((next, value))) = table.next(&key) {
-            if !std::mem::take(&mut is_first) {
+        for (index, (key, value)) in table.entries().enumerate() {
+            if index > 0 {
                 self.bytes.push(b',');
             }
-            match &next {
-                Value::Text(text) => self.quoted(text.bytes()),
+            match &key {
+                Value::Text(text) => self.quoted(text.bytes()).await?,
                 Value::Number(number) => {
                     self.bytes.push(b'"');
                     self.number(*number)?;
                     self.bytes.push(b'"');
                 }
-                other => return Err(self.unsupported(other, "table key must be a number or string")),
+                other => return Err(unsupported(other, "table key must be a number or string")),
             }
             self.bytes.push(b':');
-            self.value(&value, depth)?;
-            key = next;
+            self.value(&value, depth).await?;
         }
         self.bytes.push(b'}');
         Ok(())
     }
 
     /// Returns the length of the array that a table becomes, or 0 if it becomes an object.
-    fn length(&self, table: &Table) -> Result<i64, Error> {
+    fn length(&self, table: &Table) -> Result<i64, Problem> {
         let Some(most) = largest_index(table) else { return Ok(0) };
-        let Settings { converts_sparse, ratio, safe, .. } = self.call.machine.settings.json;
+        let Settings { converts_sparse, ratio, safe, .. } = self.settings;
         if ratio > 0 && most.0 > most.1.saturating_mul(ratio) && most.0 > safe {
             if converts_sparse {
                 return Ok(0);
             }
-            return Err(self.call.error("Cannot serialise table: excessively sparse array"));
+            return Err("Cannot serialise table: excessively sparse array".into());
         }
         Ok(most.0)
     }
@@ -266,16 +320,10 @@ impl Writer<'_, '_> {
 
 /// Returns the largest index of a table and the number of its entries, or `None` if it has other keys.
 pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
-    let (mut key, mut most, mut count) = (Value::Nil, 0, 0);
-    while let Ok(Some((next, _))) = table.next(&key) {
-        match next {
-            Value::Number(number) if number >= 1.0 && number.floor() == number => {
-                most = most.max(number as i64);
-                count += 1;
-            }
-            _ => return None,
+    table.entries().try_fold((0, 0), |(most, count), (key, _)| match key {
+        Value::Number(number) if number >= 1.0 && number.floor() == number => {
+            Some((i64::max(most, number as i64), count + 1))
         }
-        key = next;
-    }
-    Some((most, count))
+        _ => None,
+    })
 }

@@ -3,10 +3,11 @@
 use super::json::{DEEPEST, Settings};
 use crate::native::Maker;
 use crate::number::parse_number;
-use crate::value::Value;
+use crate::task::Problem;
+use crate::value::{PARSING, Value};
 
-/// A problem, or `None` if there is not enough memory.
-type Problem = Option<String>;
+/// The steps for reading a value.
+const VALUE_STEPS: usize = 12;
 
 /// A part of a document.
 enum Token {
@@ -30,9 +31,9 @@ impl<'a> Reader<'a> {
         Self { text, at: 0, begin: 0, settings, maker }
     }
 
-    pub(super) fn document(&mut self) -> Result<Value, Problem> {
+    pub(super) async fn document(&mut self) -> Result<Value, Problem> {
         let token = self.next();
-        let value = self.value(token, 0)?;
+        let value = self.value(token, 0).await?;
         match self.next() {
             Token::End => Ok(value),
             other => Err(self.unexpected("the end", &other)),
@@ -54,30 +55,31 @@ impl<'a> Reader<'a> {
             Token::End => "T_END",
             Token::Error(name) => name,
         };
-        Some(format!("Expected {wanted} but found {name} at character {}", self.begin + 1))
+        Problem::Raised(format!("Expected {wanted} but found {name} at character {}", self.begin + 1))
     }
 
-    fn value(&mut self, token: Token, depth: i64) -> Result<Value, Problem> {
+    async fn value(&mut self, token: Token, depth: i64) -> Result<Value, Problem> {
+        self.maker.reserve(0)?;
+        self.maker.work(VALUE_STEPS).await;
         match token {
             Token::Value(value) => Ok(value),
-            Token::Sign(b'{') => self.object(depth + 1),
-            Token::Sign(b'[') => self.array(depth + 1),
+            Token::Sign(b'{') => Box::pin(self.object(depth + 1)).await,
+            Token::Sign(b'[') => Box::pin(self.array(depth + 1)).await,
             other => Err(self.unexpected("value", &other)),
         }
     }
 
     fn check(&self, depth: i64) -> Result<(), Problem> {
-        if !self.maker.has_room(0) {
-            return Err(None);
-        }
         if depth > self.settings.decode_depth.min(DEEPEST) {
             let at = self.begin + 1;
-            return Err(Some(format!("Found too many nested data structures ({depth}) at character {at}")));
+            return Err(Problem::Raised(format!(
+                "Found too many nested data structures ({depth}) at character {at}"
+            )));
         }
         Ok(())
     }
 
-    fn object(&mut self, depth: i64) -> Result<Value, Problem> {
+    async fn object(&mut self, depth: i64) -> Result<Value, Problem> {
         self.check(depth)?;
         let table = self.maker.table(0, 0);
         let mut token = self.next();
@@ -94,7 +96,7 @@ impl<'a> Reader<'a> {
                 other => return Err(self.unexpected("colon", &other)),
             }
             let value = self.next();
-            table.set(key, self.value(value, depth)?);
+            table.set(key, self.value(value, depth).await?);
             match self.next() {
                 Token::Sign(b'}') => return Ok(Value::Table(table)),
                 Token::Sign(b',') => token = self.next(),
@@ -103,7 +105,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn array(&mut self, depth: i64) -> Result<Value, Problem> {
+    async fn array(&mut self, depth: i64) -> Result<Value, Problem> {
         self.check(depth)?;
         let table = self.maker.table(0, 0);
         let mut token = self.next();
@@ -111,7 +113,7 @@ impl<'a> Reader<'a> {
             return Ok(Value::Table(table));
         }
         for index in 1.. {
-            table.set(Value::Number(f64::from(index)), self.value(token, depth)?);
+            table.set(Value::Number(f64::from(index)), self.value(token, depth).await?);
             match self.next() {
                 Token::Sign(b']') => break,
                 Token::Sign(b',') => token = self.next(),
@@ -122,6 +124,13 @@ impl<'a> Reader<'a> {
     }
 
     fn next(&mut self) -> Token {
+        let before = self.at;
+        let token = self.token();
+        self.maker.0.spend(PARSING * (self.at - before));
+        token
+    }
+
+    fn token(&mut self) -> Token {
         let rest = &self.text[self.at..];
         self.at += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count();
         self.begin = self.at;

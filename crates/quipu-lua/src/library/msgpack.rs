@@ -2,8 +2,9 @@
 
 use super::json::largest_index;
 use crate::machine::Error;
-use crate::native::{Call, Maker, Native};
+use crate::native::{Call, MAX_RESULTS, Maker, Native};
 use crate::table::Table;
+use crate::task::Problem;
 use crate::value::Value;
 
 /// Deepest nesting that is written. What is deeper becomes nil, as in Redis.
@@ -11,6 +12,13 @@ const DEEPEST: usize = 16;
 
 /// Deepest nesting that is read.
 const NESTED: usize = 200;
+
+/// The steps for reading or writing a value, and those that a table adds.
+const VALUE_STEPS: usize = 3;
+const TABLE_STEPS: usize = 10;
+
+const SHORT: &str = "Missing bytes in input.";
+const MALFORMED: &str = "Bad data format in input.";
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("pack", pack),
@@ -29,15 +37,18 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     if call.is_empty() {
         return Err(call.error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
-    let mut bytes = Vec::new();
-    for index in 0..call.len() {
-        write(call, call.get(index), &mut bytes, 0)?;
-    }
-    call.spend(8 * bytes.len());
-    call.give_text(bytes)
+    let values: Vec<Value> = (0..call.len()).map(|index| call.get(index).clone()).collect();
+    let maker = call.maker();
+    call.start(async move {
+        let mut bytes = Vec::new();
+        for value in &values {
+            write(&maker, value, &mut bytes, 0).await?;
+        }
+        Ok(vec![maker.finish(bytes)?])
+    })
 }
 
-fn write(call: &Call<'_>, value: &Value, out: &mut Vec<u8>, depth: usize) -> Result<(), Error> {
+async fn write(maker: &Maker, value: &Value, out: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
     match value {
         Value::Bool(value) => out.push(if *value { 0xc3 } else { 0xc2 }),
         Value::Number(number) => write_number(*number, out),
@@ -49,12 +60,13 @@ fn write(call: &Call<'_>, value: &Value, out: &mut Vec<u8>, depth: usize) -> Res
                 256..0x1_0000 => write_head(0xda, &(length as u16).to_be_bytes(), out),
                 _ => write_head(0xdb, &(length as u32).to_be_bytes(), out),
             }
-            out.extend_from_slice(text.bytes());
+            maker.append(out, text.bytes())?;
         }
-        Value::Table(table) if depth < DEEPEST => write_table(call, table, out, depth)?,
+        Value::Table(table) if depth < DEEPEST => Box::pin(write_table(maker, table, out, depth)).await?,
         _ => out.push(0xc0),
     }
-    call.reserve(out.len())
+    maker.work(VALUE_STEPS).await;
+    maker.reserve(out.len())
 }
 
 fn write_head(kind: u8, number: &[u8], out: &mut Vec<u8>) {
@@ -84,7 +96,8 @@ fn write_number(number: f64, out: &mut Vec<u8>) {
     }
 }
 
-fn write_table(call: &Call<'_>, table: &Table, out: &mut Vec<u8>, depth: usize) -> Result<(), Error> {
+async fn write_table(maker: &Maker, table: &Table, out: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
+    maker.work(TABLE_STEPS).await;
     let length = largest_index(table).filter(|(most, count)| most == count);
     if let Some((length, _)) = length {
         match length {
@@ -92,18 +105,19 @@ fn write_table(call: &Call<'_>, table: &Table, out: &mut Vec<u8>, depth: usize) 
             16..0x1_0000 => write_head(0xdc, &(length as u16).to_be_bytes(), out),
             _ => write_head(0xdd, &(length as u32).to_be_bytes(), out),
         }
-        return (1..=length)
-            .try_for_each(|index| write(call, &table.get(&Value::Number(index as f64)), out, depth + 1));
+        for index in 1..=length {
+            write(maker, &table.get(&Value::Number(index as f64)), out, depth + 1).await?;
+        }
+        return Ok(());
     }
-    let entries = table.entries();
-    match entries.len() {
+    match table.entries().count() {
         length @ 0..16 => out.push(0x80 | length as u8),
         length @ 16..0x1_0000 => write_head(0xde, &(length as u16).to_be_bytes(), out),
         length => write_head(0xdf, &(length as u32).to_be_bytes(), out),
     }
-    for (key, value) in &entries {
-        write(call, key, out, depth + 1)?;
-        write(call, value, out, depth + 1)?;
+    for (key, value) in table.entries() {
+        write(maker, &key, out, depth + 1).await?;
+        write(maker, &value, out, depth + 1).await?;
     }
     Ok(())
 }
@@ -120,30 +134,22 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     if offset as usize > length {
         return Err(call.error(&format!("Start offset {offset} greater than input length {length}.")));
     }
-    call.spend(8 * length);
-    let mut reader = Reader { rest: &text.bytes()[offset as usize..], maker: call.maker() };
-    let mut values = Vec::new();
-    while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
-        values.push(reader.value(0).map_err(|problem| match problem {
-            Problem::Short => call.error("Missing bytes in input."),
-            Problem::Format => call.error("Bad data format in input."),
-            Problem::Memory => Error::out_of_memory(),
-        })?);
-    }
-    if limit > 0 {
-        let end = length - reader.rest.len();
-        call.give(if end == length { -1.0 } else { end as f64 });
-    }
-    for value in values {
-        call.give(value);
-    }
-    Ok(())
-}
-
-enum Problem {
-    Short,
-    Format,
-    Memory,
+    let maker = call.maker();
+    call.start(async move {
+        let mut reader = Reader { rest: &text.bytes()[offset as usize..], maker };
+        let mut values = Vec::new();
+        while !reader.rest.is_empty() && (limit == 0 || (values.len() as i64) < limit) {
+            if values.len() >= MAX_RESULTS {
+                return Err("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)".into());
+            }
+            values.push(reader.value(0).await?);
+        }
+        if limit > 0 {
+            let end = length - reader.rest.len();
+            values.insert(0, Value::Number(if end == length { -1.0 } else { end as f64 }));
+        }
+        Ok(values)
+    })
 }
 
 struct Reader<'a> {
@@ -153,7 +159,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn take(&mut self, count: usize) -> Result<&[u8], Problem> {
-        let (taken, rest) = self.rest.split_at_checked(count).ok_or(Problem::Short)?;
+        let (taken, rest) = self.rest.split_at_checked(count).ok_or(SHORT)?;
         self.rest = rest;
         Ok(taken)
     }
@@ -168,19 +174,18 @@ impl Reader<'_> {
         Ok((((self.unsigned(size)? << shift) as i64) >> shift) as f64)
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, Problem> {
+    async fn value(&mut self, depth: usize) -> Result<Value, Problem> {
         if depth > NESTED {
-            return Err(Problem::Format);
+            return Err(MALFORMED.into());
         }
-        if !self.maker.has_room(0) {
-            return Err(Problem::Memory);
-        }
+        self.maker.reserve(0)?;
+        self.maker.work(VALUE_STEPS).await;
         let kind = self.take(1)?[0];
         Ok(match kind {
             0..0x80 => Value::Number(f64::from(kind)),
             0xe0.. => Value::Number(f64::from(kind as i8)),
-            0x80..0x90 => self.map(u64::from(kind & 15), depth)?,
-            0x90..0xa0 => self.array(u64::from(kind & 15), depth)?,
+            0x80..0x90 => Box::pin(self.map(u64::from(kind & 15), depth)).await?,
+            0x90..0xa0 => Box::pin(self.array(u64::from(kind & 15), depth)).await?,
             0xa0..0xc0 => self.text(u64::from(kind & 31))?,
             0xc0 => Value::Nil,
             0xc2 => Value::Bool(false),
@@ -196,13 +201,13 @@ impl Reader<'_> {
             }
             0xdc | 0xdd => {
                 let length = self.unsigned(if kind == 0xdc { 2 } else { 4 })?;
-                self.array(length, depth)?
+                Box::pin(self.array(length, depth)).await?
             }
             0xde | 0xdf => {
                 let length = self.unsigned(if kind == 0xde { 2 } else { 4 })?;
-                self.map(length, depth)?
+                Box::pin(self.map(length, depth)).await?
             }
-            _ => return Err(Problem::Format),
+            _ => return Err(MALFORMED.into()),
         })
     }
 
@@ -211,18 +216,18 @@ impl Reader<'_> {
         Ok(maker.text(self.take(usize::try_from(length).unwrap_or(usize::MAX))?))
     }
 
-    fn array(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
+    async fn array(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
         let table = self.maker.table(0, 0);
         for index in 1..=length {
-            table.set(Value::Number(index as f64), self.value(depth + 1)?);
+            table.set(Value::Number(index as f64), self.value(depth + 1).await?);
         }
         Ok(Value::Table(table))
     }
 
-    fn map(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
+    async fn map(&mut self, length: u64, depth: usize) -> Result<Value, Problem> {
         let table = self.maker.table(0, 0);
         for _ in 0..length {
-            let (key, value) = (self.value(depth + 1)?, self.value(depth + 1)?);
+            let (key, value) = (self.value(depth + 1).await?, self.value(depth + 1).await?);
             table.set(key, value);
         }
         Ok(Value::Table(table))

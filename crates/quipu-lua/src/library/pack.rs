@@ -1,11 +1,15 @@
 //! `struct`: values as bytes of a given format.
 
 use crate::machine::Error;
-use crate::native::{Call, Native};
-use crate::value::Value;
+use crate::native::{Call, MAX_RESULTS, Native};
+use crate::number::to_unsigned;
+use crate::value::{PARSING, Value};
 
 /// Largest size of an integer.
 const LARGEST: usize = 32;
+
+/// The steps for a letter of a format.
+const LETTER_STEPS: usize = 4;
 
 pub(super) const FUNCTIONS: &[Native] =
     &[Native::new("pack", pack), Native::new("size", size), Native::new("unpack", unpack)];
@@ -26,7 +30,8 @@ struct Item {
 }
 
 impl<'a> Format<'a> {
-    const fn new(text: &'a [u8]) -> Self {
+    fn new(call: &Call<'_>, text: &'a [u8]) -> Self {
+        call.spend(PARSING * text.len());
         Self { rest: text, is_big: false, alignment: 1 }
     }
 
@@ -42,6 +47,8 @@ impl<'a> Format<'a> {
     fn next(&mut self, call: &Call<'_>, at: usize) -> Result<Option<Item>, Error> {
         while let [letter, rest @ ..] = self.rest {
             self.rest = rest;
+            call.machine.meter.count(LETTER_STEPS);
+            call.check_time()?;
             let size = match letter {
                 b' ' => continue,
                 b'<' | b'>' => {
@@ -88,7 +95,7 @@ impl<'a> Format<'a> {
 
 fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
-    let (mut format, mut bytes, mut argument) = (Format::new(text.bytes()), Vec::new(), 1);
+    let (mut format, mut bytes, mut argument) = (Format::new(call, text.bytes()), Vec::new(), 1);
     while let Some(Item { letter, size, padding }) = format.next(call, bytes.len())? {
         bytes.resize(bytes.len() + padding, 0);
         let value = match letter {
@@ -107,7 +114,7 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
                 part
             }
             _ => {
-                let mut value = call.integer(argument)?.to_le_bytes().to_vec();
+                let mut value = to_unsigned(call.number(argument)?).to_le_bytes().to_vec();
                 value.resize(size, 0);
                 format.order(value)
             }
@@ -121,7 +128,7 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn size(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
-    let (mut format, mut total) = (Format::new(text.bytes()), 0_usize);
+    let (mut format, mut total) = (Format::new(call, text.bytes()), 0_usize);
     while let Some(Item { letter, size, padding }) = format.next(call, total)? {
         if letter == b's' {
             return Err(call.bad_argument(0, "variable-size format 's'"));
@@ -137,12 +144,15 @@ fn size(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     let (text, data) = (call.text(0)?, call.text(1)?);
-    let Ok(mut at) = usize::try_from(call.integer_or(2, 1)? - 1) else {
+    let Ok(mut at) = usize::try_from(call.integer_or(2, 1)?.saturating_sub(1)) else {
         return Err(call.bad_argument(2, "offset must be 1 or greater"));
     };
-    let (mut format, data) = (Format::new(text.bytes()), data.bytes());
+    let (mut format, data) = (Format::new(call, text.bytes()), data.bytes());
     let mut values = Vec::new();
     while let Some(Item { letter, mut size, padding }) = format.next(call, at)? {
+        if values.len() >= MAX_RESULTS {
+            return Err(call.error("stack overflow (too many results)"));
+        }
         at += padding;
         if letter == b'c' && size == 0 {
             let Some(Value::Number(previous)) = values.pop() else {
@@ -153,11 +163,13 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
         let rest = data.get(at..).unwrap_or_default();
         if letter == b's' {
             let end = rest.iter().position(|byte| *byte == 0);
+            call.spend(end.unwrap_or(rest.len()));
             size = end.ok_or_else(|| call.error("unfinished string in data"))?;
         }
         let Some(bytes) = rest.get(..size).filter(|_| at <= data.len()) else {
             return Err(call.bad_argument(1, "data string too short"));
         };
+        call.reserve(size)?;
         at += size;
         match letter {
             b'x' => {}

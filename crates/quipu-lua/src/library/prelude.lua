@@ -1,4 +1,4 @@
-local search, gsub, resume, fail, length_to_sort = ...
+local search, gsub, resume, fail, length_to_sort, new_json, choose_json = ...
 local type, getmetatable, tostring, unpack, next = type, getmetatable, tostring, unpack, next
 local loadstring, concat, create, sub = loadstring, table.concat, coroutine.create, string.sub
 
@@ -124,4 +124,19 @@ end
 function coroutine.wrap(body)
   local thread = create(body)
   return function(...) return resume(thread, ...) end
+end
+
+-- Returns a copy of the library with settings of its own.
+function cjson.new()
+  local instance, copy = new_json(), {}
+  for name, value in next, cjson do
+    copy[name] = value
+    if type(value) == 'function' and name ~= 'new' then
+      copy[name] = function(...)
+        choose_json(instance)
+        return value(...)
+      end
+    end
+  end
+  return copy
 end

@@ -1,16 +1,20 @@
 //! `string`. The functions that call others are in the prelude.
 
 use super::format::format;
-use super::pattern::{Matcher, Problem};
+use super::pattern::{Capture, Matcher};
 use crate::machine::Error;
-use crate::native::{Call, Native};
-use crate::value::Value;
+use crate::native::{Call, MAX_RESULTS, Maker, Native};
+use crate::task::Problem;
+use crate::value::{PARSING, Value};
 
 /// Bytes that have a meaning in patterns.
 const SPECIAL: &[u8] = b"^$*+?.([%-";
 
-/// Steps of a search that take as long as copying this many bytes.
-const BYTES: usize = 32;
+/// Bytes that a search for a plain text skips without a pause.
+const CHUNK: usize = 1 << 16;
+
+/// The steps for a match, beside those for finding it.
+const MATCH_STEPS: usize = 8;
 
 pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("byte", byte),
@@ -43,7 +47,7 @@ fn byte(call: &mut Call<'_>) -> Result<(), Error> {
     let first = position(call.integer_or(1, 1)?, length);
     let last = position(call.integer_or(2, first)?, length).min(length as i64);
     let first = first.max(1);
-    if last - first >= 8000 {
+    if last - first >= MAX_RESULTS as i64 {
         return Err(call.error("string slice too long"));
     }
     for at in first..=last {
@@ -100,152 +104,135 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn find(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
+    call.spend(PARSING * pattern.bytes().len());
     let is_plain = call.get(3).is_true() || !pattern.bytes().iter().any(|byte| SPECIAL.contains(byte));
     let first = (position(call.integer_or(2, 1)?, text.bytes().len()).max(1) - 1) as usize;
+    let first = first.min(text.bytes().len());
     if !is_plain {
-        return search_from(call, first.min(text.bytes().len()), true);
+        return search_from(call, first, Wanted::Positions);
     }
-    match find_plain(call, text.bytes(), pattern.bytes(), first.min(text.bytes().len()))? {
-        Some(at) => {
-            call.give((at + 1) as f64);
-            call.give((at + pattern.bytes().len()) as f64);
-        }
-        None => call.give(Value::Nil),
-    }
-    Ok(())
+    call.start(async move {
+        Ok(match find_plain(&maker, text.bytes(), pattern.bytes(), first).await {
+            Some(at) => {
+                vec![Value::Number((at + 1) as f64), Value::Number((at + pattern.bytes().len()) as f64)]
+            }
+            None => vec![Value::Nil],
+        })
+    })
 }
 
 /// Finds a text in another one.
-fn find_plain(call: &Call<'_>, text: &[u8], wanted: &[u8], from: usize) -> Result<Option<usize>, Error> {
-    let (Some(first), Some(last)) = (wanted.first(), text.len().checked_sub(wanted.len())) else {
-        return Ok(wanted.is_empty().then_some(from));
-    };
-    let mut compared = 0_u64;
-    for at in from..=last {
-        if text[at] == *first {
-            let same = wanted.iter().zip(&text[at..]).take_while(|(one, other)| one == other).count();
-            if same == wanted.len() {
-                call.spend(at - from);
-                return Ok(Some(at));
-            }
-            compared += same as u64;
-            if compared > 1 << 28 {
-                return Err(call.search_error(&Problem::TooLong));
-            }
+async fn find_plain(maker: &Maker, text: &[u8], wanted: &[u8], mut at: usize) -> Option<usize> {
+    let Some(first) = wanted.first() else { return Some(at) };
+    let last = text.len().checked_sub(wanted.len())?;
+    while at <= last {
+        let skipped = text[at..=last].iter().take(CHUNK).take_while(|byte| *byte != first).count();
+        at += skipped;
+        let same = wanted.iter().zip(&text[at..]).take_while(|(one, other)| one == other).count();
+        maker.work(1 + (skipped + same) / 8).await;
+        if same == wanted.len() {
+            return Some(at);
         }
+        at += 1;
     }
-    call.spend(text.len() - from + compared as usize);
-    Ok(None)
+    None
 }
 
 fn match_text(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let length = text.bytes().len();
     let first = position(call.integer_or(2, 1)?, length).max(1) - 1;
-    search_from(call, (first as usize).min(length), false)
+    search_from(call, (first as usize).min(length), Wanted::Captures)
 }
 
-/// Finds a pattern, and returns its position if that is wanted, and its captures.
-fn search_from(call: &mut Call<'_>, first: usize, gives_position: bool) -> Result<(), Error> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
-    let mut matcher = Matcher::new(text.bytes(), pattern.bytes());
-    let found = matcher.search(first).map_err(|problem| call.search_error(&problem))?;
-    call.spend(BYTES * matcher.steps() as usize);
-    let Some((begin, end)) = found else {
-        call.give(Value::Nil);
-        return Ok(());
-    };
-    let captured =
-        matcher.captured(begin, end, &call.maker()).map_err(|problem| call.search_error(&problem))?;
-    if gives_position {
-        call.give((begin + 1) as f64);
-        call.give(end as f64);
-        if !matcher.has_captures() {
-            return Ok(());
+/// The results of a search.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    /// The captures, or the match itself.
+    Captures,
+    /// The first and the last position of the match, and the captures.
+    Positions,
+    /// The first position of the match, the one after it, and the captures or the match itself.
+    Both { ignores_anchor: bool },
+}
+
+/// Finds the pattern in the second argument in the first one.
+fn search_from(call: &mut Call<'_>, first: usize, wanted: Wanted) -> Result<(), Error> {
+    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
+    call.start(async move {
+        let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), &maker);
+        matcher.is_anchored &= wanted != Wanted::Both { ignores_anchor: true };
+        maker.work(MATCH_STEPS).await;
+        let Some((begin, end)) = matcher.search(first).await? else { return Ok(vec![Value::Nil]) };
+        let last = match wanted {
+            Wanted::Captures => return matcher.captured(begin, end),
+            Wanted::Positions => end,
+            Wanted::Both { .. } => end + 1,
+        };
+        let mut values = vec![Value::Number((begin + 1) as f64), Value::Number(last as f64)];
+        if wanted != Wanted::Positions || matcher.has_captures() {
+            values.extend(matcher.captured(begin, end)?);
         }
-    }
-    for value in captured {
-        call.give(value);
-    }
-    Ok(())
+        Ok(values)
+    })
 }
 
-/// Finds a pattern from a position on, for `gmatch` and `gsub`. Returns the positions of the match and after it, and its
-/// captures or the match itself. The last argument is true if `^` has no meaning.
+/// Finds a pattern from a position on, for `gmatch` and `gsub`. The last argument is true if `^` has no meaning.
 pub(super) fn search(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, pattern, first) = (call.text(0)?, call.text(1)?, call.integer(2)?);
-    let mut matcher = Matcher::new(text.bytes(), pattern.bytes());
-    matcher.is_anchored &= !call.get(3).is_true();
-    let found = matcher.search((first - 1) as usize).map_err(|problem| call.search_error(&problem))?;
-    call.spend(BYTES * matcher.steps() as usize);
-    if let Some((begin, end)) = found {
-        let captured = matcher.captured(begin, end, &call.maker());
-        call.give((begin + 1) as f64);
-        call.give((end + 1) as f64);
-        let captured = captured.map_err(|problem| call.search_error(&problem))?;
-        for value in captured {
-            call.give(value);
-        }
-    }
-    Ok(())
+    let (first, ignores_anchor) = (call.integer(2)?, call.get(3).is_true());
+    search_from(call, (first - 1) as usize, Wanted::Both { ignores_anchor })
 }
 
 /// Replaces matches by a text, in which `%1` is a capture.
 pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
     if call.get(2).to_bytes().is_none() {
         return Err(call.bad_argument(2, "string/function/table expected"));
     }
     let replacement = call.text(2)?;
     let most = call.integer_or(3, text.bytes().len() as i64 + 1)?;
-    let (text, maker) = (text.bytes(), call.maker());
-    let mut matcher = Matcher::new(text, pattern.bytes());
-    let (mut result, mut at, mut copied, mut count) = (Vec::new(), 0, 0, 0);
-    while count < most {
-        let found = matcher.search(at).map_err(|problem| call.search_error(&problem))?;
-        let Some((begin, end)) = found else { break };
-        count += 1;
-        result.extend_from_slice(&text[copied..begin]);
-        let captured = matcher.captured(begin, end, &maker).map_err(|problem| call.search_error(&problem))?;
-        replace(call, replacement.bytes(), &text[begin..end], &captured, &mut result)?;
-        call.reserve(result.len())?;
-        copied = end;
-        at = if end > begin { end } else { end + 1 };
-        if matcher.is_anchored {
-            break;
+    call.start(async move {
+        let text = text.bytes();
+        let mut matcher = Matcher::new(text, pattern.bytes(), &maker);
+        let (mut result, mut at, mut copied, mut count) = (Vec::new(), 0, 0, 0);
+        while count < most {
+            let Some((begin, end)) = matcher.search(at).await? else { break };
+            count += 1;
+            maker.append(&mut result, &text[copied..begin])?;
+            replace(&maker, replacement.bytes(), &matcher, (begin, end), &mut result).await?;
+            copied = end;
+            at = if end > begin { end } else { end + 1 };
+            if matcher.is_anchored {
+                break;
+            }
         }
-    }
-    call.spend(BYTES * matcher.steps() as usize);
-    result.extend_from_slice(&text[copied..]);
-    call.give_text(result)?;
-    call.give(count as f64);
-    Ok(())
+        maker.append(&mut result, &text[copied..])?;
+        Ok(vec![maker.finish(result)?, Value::Number(count as f64)])
+    })
 }
 
-fn replace(
-    call: &Call<'_>,
-    replacement: &[u8],
-    whole: &[u8],
-    captured: &[Value],
+async fn replace(
+    maker: &Maker,
+    mut replacement: &[u8],
+    matcher: &Matcher<'_>,
+    (begin, end): (usize, usize),
     result: &mut Vec<u8>,
-) -> Result<(), Error> {
-    let mut bytes = replacement.iter();
-    while let Some(byte) = bytes.next() {
-        if *byte != b'%' {
-            result.push(*byte);
-            continue;
+) -> Result<(), Problem> {
+    loop {
+        let plain = replacement.iter().take_while(|byte| **byte != b'%').count();
+        maker.append(result, &replacement[..plain])?;
+        maker.work(MATCH_STEPS).await;
+        match replacement[plain..] {
+            [] => return Ok(()),
+            [_] => return maker.append(result, &[0]),
+            [_, b'0', ..] => maker.append(result, &matcher.text[begin..end])?,
+            [_, digit @ b'1'..=b'9', ..] => match matcher.capture(usize::from(digit - b'1'), begin, end)? {
+                Capture::Text(text) => maker.append(result, text)?,
+                Capture::Position(at) => maker.append(result, at.to_string().as_bytes())?,
+            },
+            [_, other, ..] => result.push(other),
         }
-        match bytes.next() {
-            Some(b'0') => result.extend_from_slice(whole),
-            Some(digit @ b'1'..=b'9') => {
-                let value = captured.get(usize::from(digit - b'1'));
-                let value = value.ok_or_else(|| call.error("invalid capture index"))?;
-                result.extend_from_slice(&value.to_bytes().unwrap_or_default());
-            }
-            Some(other) => result.push(*other),
-            None => result.push(0),
-        }
+        replacement = &replacement[plain + 2..];
     }
-    Ok(())
 }

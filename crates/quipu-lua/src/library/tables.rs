@@ -2,6 +2,8 @@
 
 use crate::machine::Error;
 use crate::native::{Call, Native};
+use crate::number::steps_to_show;
+use crate::task::Problem;
 use crate::value::Value;
 
 pub(super) const FUNCTIONS: &[Native] = &[
@@ -15,23 +17,26 @@ pub(super) const FUNCTIONS: &[Native] = &[
 
 fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let separator = if call.get(1).is_nil() { b"".into() } else { call.bytes(1)?.into_owned() };
+    let separator = if call.get(1).is_nil() { None } else { Some(call.text(1)?) };
     let (first, last) = (call.integer_or(2, 1)?, call.integer_or(3, table.len() as i64)?);
-    let mut text = Vec::new();
-    for index in first..=last {
-        let value = table.get(&Value::Number(index as f64));
-        let Some(part) = value.to_bytes() else {
-            let kind = value.type_name();
-            return Err(call.error(&format!("invalid value ({kind}) at index {index} in table for 'concat'")));
-        };
-        text.extend_from_slice(&part);
-        if index < last {
-            text.extend_from_slice(&separator);
+    let maker = call.maker();
+    call.start(async move {
+        let mut text = Vec::new();
+        for index in first..=last {
+            let value = table.get(&Value::Number(index as f64));
+            let Some(part) = value.to_bytes() else {
+                let kind = value.type_name();
+                return Err(Problem::Raised(format!(
+                    "invalid value ({kind}) at index {index} in table for 'concat'"
+                )));
+            };
+            let separator = separator.as_ref().filter(|_| index < last).map_or(&[][..], |text| text.bytes());
+            maker.append(&mut text, &part)?;
+            maker.append(&mut text, separator)?;
+            maker.work(1 + steps_to_show(&value)).await;
         }
-        call.reserve(text.len())?;
-    }
-    call.spend(16 * text.len());
-    call.give_text(text)
+        Ok(vec![maker.finish(text)?])
+    })
 }
 
 fn getn(call: &mut Call<'_>) -> Result<(), Error> {
@@ -91,13 +96,11 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
-    let (table, mut key, mut most) = (call.table(0)?, Value::Nil, 0.0_f64);
-    while let Ok(Some((next, _))) = table.next(&key) {
-        if let Value::Number(number) = next {
-            most = most.max(number);
-        }
-        key = next;
-    }
+    let table = call.table(0)?;
+    let most = table.entries().fold(0.0_f64, |most, (key, _)| match key {
+        Value::Number(number) => most.max(number),
+        _ => most,
+    });
     call.give(most);
     Ok(())
 }

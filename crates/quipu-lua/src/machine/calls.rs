@@ -3,9 +3,12 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use super::{Error, Host, Machine, Parent};
+use super::{Error, Host, Machine, Parent, Paused};
 use crate::code::ALL;
+use crate::memory::Charge;
 use crate::native::{Call, Kind, Native};
+use crate::number::steps_to_show;
+use crate::task::Task;
 use crate::thread::{Frame, Then, Thread};
 use crate::value::{Closure, Coroutine, Status, Value};
 
@@ -17,6 +20,12 @@ const STACK: usize = 1 << 20;
 
 /// Most coroutines that have resumed each other.
 const COROUTINES: usize = 200;
+
+/// Most functions of Rust that call each other directly, such as `pcall(pcall, ...)`, as in Lua.
+const MAX_NATIVE_CALLS: usize = 200;
+
+/// The steps of a call of a function of Rust, beside one for each argument and result.
+const NATIVE_STEPS: usize = 2;
 
 /// A call: the function's position, the number of arguments, and the use of the results.
 type Prepared = (usize, usize, Then);
@@ -51,6 +60,7 @@ impl Machine {
             _ => return self.call(host, at, count, Then::Store { to: at, count: ALL }),
         };
         let (closure, to) = (Rc::clone(closure), self.thread.frame.base - 1);
+        self.meter.count(count / 4);
         (0..=count).for_each(|index| self.thread.stack[to + index] = self.thread.stack[at + index].take());
         let then = self.thread.leave().map_or(Then::End, |frame| frame.then);
         self.enter(closure, to, count, then)
@@ -79,6 +89,7 @@ impl Machine {
             thread.stack[base + count..base + parameters].fill(Value::Nil);
         } else if has_varargs && count > parameters {
             thread.frame.rest = thread.stack[base + parameters..base + count].to_vec();
+            thread.frame.rest_size = Some(Charge::new(size_of_val(&*thread.frame.rest), &self.meter));
         }
         Ok(())
     }
@@ -91,7 +102,7 @@ impl Machine {
         mut count: usize,
         mut then: Then,
     ) -> Result<(), Error> {
-        loop {
+        for _ in 0..MAX_NATIVE_CALLS {
             let native = match &self.thread.stack[at] {
                 Value::Native(native) => *native,
                 Value::Function(closure) => return self.enter(Rc::clone(closure), at, count, then),
@@ -101,6 +112,7 @@ impl Machine {
                         let error = self.wrong_operand("call", 0, &other.clone());
                         return self.fail(host, then, error);
                     }
+                    self.meter.count((self.thread.stack.len() - at) / 16);
                     self.thread.stack.insert(at, function);
                     count += 1;
                     continue;
@@ -121,6 +133,8 @@ impl Machine {
                 Err((then, error)) => return self.fail(host, then, error),
             }
         }
+        let error = Error::new(self.maker().text(b"C stack overflow"));
+        self.fail(host, then, error)
     }
 
     fn call_native(
@@ -131,17 +145,50 @@ impl Machine {
         count: usize,
         then: Then,
     ) -> Result<(), Error> {
-        self.hides_place = matches!(then, Then::Protected { .. });
-        let mut call = Call { machine: self, name: native.name, first: at + 1, count, results: 0 };
+        let mut call = self.begin_native(native.name, at, count, &then);
         let result = match native.kind {
             Kind::Host(number) => host.call(number, &mut call),
             Kind::Plain(run) => run(&mut call),
             _ => Ok(()),
         };
-        let results = call.results;
+        let outcome = result.map(|()| (call.results, call.paused));
+        self.end_native(host, (at, count, then), outcome)
+    }
+
+    /// Continues the library call that has paused.
+    pub(super) fn continue_native(&mut self, host: &mut dyn Host, paused: Paused) -> Result<(), Error> {
+        let Paused { task, at, count, then } = paused;
+        let mut call = self.begin_native("", at, count, &then);
+        let outcome = call.poll(task).map(|()| (call.results, call.paused));
+        self.end_native(host, (at, count, then), outcome)
+    }
+
+    #[inline]
+    fn begin_native(&mut self, name: &'static str, at: usize, count: usize, then: &Then) -> Call<'_> {
+        self.hides_place = matches!(then, Then::Protected { .. });
+        Call { machine: self, name, first: at + 1, count, results: 0, paused: None }
+    }
+
+    /// Uses the outcome of a function of Rust: the number of its results, or the task that will give them.
+    #[inline]
+    fn end_native(
+        &mut self,
+        host: &mut dyn Host,
+        (at, count, then): Prepared,
+        outcome: Result<(usize, Option<Task>), Error>,
+    ) -> Result<(), Error> {
         self.hides_place = false;
-        match result {
-            Ok(()) => self.finish(host, at + 1 + count, results, then),
+        self.meter.count(NATIVE_STEPS + count);
+        match outcome {
+            Ok((results, None)) => {
+                self.meter.count(results);
+                self.finish(host, at + 1 + count, results, then)
+            }
+            // The meter is tired, so no instruction runs before the task continues.
+            Ok((_, Some(task))) => {
+                self.paused = Some(Paused { task, at, count, then });
+                Ok(())
+            }
             Err(error) => self.fail(host, then, error),
         }
     }
@@ -217,6 +264,7 @@ impl Machine {
     fn store(&mut self, from: usize, count: usize, to: usize, wanted: u8) {
         let wanted = if wanted == ALL {
             self.top = to + count;
+            self.meter.count(count / 4);
             count
         } else {
             wanted.into()
@@ -259,6 +307,7 @@ impl Machine {
         is_wrapped: bool,
     ) -> Result<(), Error> {
         let count = values.len();
+        self.meter.count(count);
         self.thread.write(at, Value::Bool(true));
         (at + 1..).zip(values).for_each(|(at, value)| self.thread.write(at, value));
         let skipped = usize::from(is_wrapped);
@@ -298,6 +347,8 @@ impl Machine {
         }
         child.status.set(Status::Running);
         let arguments = self.thread.stack[at + 2..=at + count].to_vec();
+        self.meter.count(count);
+        self.thread.measure();
         let parent = std::mem::replace(&mut self.thread, thread);
         self.parents.push(Parent { thread: parent, child, at, then, is_wrapped });
         let waiting = self.thread.waiting.take();
@@ -317,6 +368,7 @@ impl Machine {
         };
         let values = self.thread.stack[at + 1..=at + count].to_vec();
         self.thread.waiting = Some((at, then));
+        self.thread.measure();
         let thread = std::mem::replace(&mut self.thread, parent.thread);
         *parent.child.thread.borrow_mut() = Some(thread);
         parent.child.status.set(Status::Suspended);
@@ -326,14 +378,17 @@ impl Machine {
 
     /// Creates a coroutine that will call a function of Lua.
     pub(crate) fn new_coroutine(&self, function: Value) -> Value {
-        let mut thread = Thread::new();
+        let mut thread = Thread::new(&self.idle, &self.meter);
         thread.stack.push(function);
-        Value::Thread(Rc::new(Coroutine {
+        thread.measure();
+        let coroutine = Rc::new(Coroutine {
             thread: RefCell::new(Some(thread)),
             status: Cell::new(Status::Suspended),
             round: Cell::new(0),
-            meter: Rc::clone(&self.meter),
-        }))
+            size: Charge::new(size_of::<Coroutine>(), &self.meter),
+        });
+        self.meter.add_coroutine(&coroutine);
+        Value::Thread(coroutine)
     }
 
     /// Returns the coroutine that runs.
@@ -373,7 +428,10 @@ impl Machine {
         if function.is_nil() {
             let text = match value {
                 Value::Text(_) => value,
-                other => self.maker().text(other.to_string().as_bytes()),
+                other => {
+                    self.meter.count(steps_to_show(&other));
+                    self.maker().text(other.to_string().as_bytes())
+                }
             };
             self.thread.write(at, text);
             return self.finish(host, at, 1, then).map(|()| Ok(None));

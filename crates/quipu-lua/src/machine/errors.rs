@@ -7,6 +7,9 @@ use super::{Host, Machine};
 use crate::thread::Then;
 use crate::value::{Status, Text, Value};
 
+/// The steps for the text of an error.
+const ERROR_STEPS: usize = 16;
+
 /// An error that a program has raised, or the reason why it was stopped.
 pub struct Error(Box<Content>);
 
@@ -29,7 +32,8 @@ impl Error {
         Self(Box::new(Content { value: Value::Nil, place: None, end: Some(reason) }))
     }
 
-    pub(crate) fn out_of_memory() -> Self {
+    /// Creates the error that ends a program at its memory limit.
+    pub fn out_of_memory() -> Self {
         Self::end("not enough memory")
     }
 
@@ -93,6 +97,7 @@ impl Machine {
 
     /// Returns an error with the position of a function of the program: the innermost one, or one of its callers.
     pub(crate) fn fault_at(&self, text: &[u8], level: usize) -> Error {
+        self.meter.count(ERROR_STEPS + self.thread.callers.len() / 4);
         let place = self.thread.place(level).filter(|_| !self.hides_place);
         let place = place.map(|(source, line)| format!("{source}:{line}: ")).unwrap_or_default();
         Error::new(Value::Text(Text::new(&[place.as_bytes(), text].concat(), &self.meter)))
@@ -112,6 +117,7 @@ impl Machine {
     /// Ends calls up to the innermost `pcall`. Fails if there is none.
     pub(super) fn recover(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
         if error.0.place.is_none() {
+            self.meter.count(self.thread.callers.len() / 4);
             error.0.place = self.thread.place(0).map(|(source, line)| (Rc::clone(source), line));
         }
         while error.0.end.is_none() && !self.is_over {
@@ -121,7 +127,7 @@ impl Machine {
                 Err(same) => error = same,
             }
         }
-        self.stop();
+        self.is_over = true;
         Err(error)
     }
 

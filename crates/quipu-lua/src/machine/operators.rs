@@ -1,6 +1,7 @@
 //! Operators, and the metamethods behind them.
 
 use super::{Error, Host, Machine};
+use crate::number::steps_to_show;
 use crate::thread::Then;
 use crate::value::{Text, Value};
 
@@ -96,6 +97,7 @@ impl Machine {
             if !self.meter.has_room(size) {
                 return Err(Error::out_of_memory());
             }
+            self.meter.count(parts.iter().map(steps_to_show).sum());
             let mut text = Vec::with_capacity(size);
             parts.iter().filter_map(Value::to_bytes).for_each(|part| text.extend_from_slice(&part));
             count -= (joined - 1) as u8;
@@ -152,7 +154,7 @@ impl Machine {
                 Ok(())
             }
             (Value::Text(left), Value::Text(right)) => {
-                let result = left.bytes() < right.bytes();
+                let result = left.compare(right).is_lt();
                 self.decide(result, is);
                 Ok(())
             }
@@ -169,7 +171,7 @@ impl Machine {
                 Ok(())
             }
             (Value::Text(left), Value::Text(right)) => {
-                let result = left.bytes() <= right.bytes();
+                let result = left.compare(right).is_le();
                 self.decide(result, is);
                 Ok(())
             }

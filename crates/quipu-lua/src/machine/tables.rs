@@ -100,6 +100,7 @@ impl Machine {
                 }
                 other => object = other,
             }
+            self.meter.count(1);
         }
         Err(self.fault("loop in gettable"))
     }
@@ -136,6 +137,7 @@ impl Machine {
                 }
                 other => object = other,
             }
+            self.meter.count(1);
         }
         Err(self.fault("loop in settable"))
     }
@@ -178,13 +180,14 @@ impl Machine {
             },
         };
         let captures = proto.captures.iter().map(capture).collect();
-        self.put(to, Value::Function(Rc::new(Closure { proto, captures })));
+        self.put(to, Value::Function(Closure::new(proto, captures)));
     }
 
     pub(super) fn varargs(&mut self, to: u8, count: u8) {
         let to = self.thread.frame.base + usize::from(to);
         let have = self.thread.frame.rest.len();
         let wanted = if count == ALL { have } else { count.into() };
+        self.meter.count(wanted / 2);
         for index in 0..wanted {
             let value = self.thread.frame.rest.get(index).cloned().unwrap_or_default();
             self.thread.write(to + index, value);

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
-use quipu_store::{RESERVED, Replies, Reply, lean};
+use quipu_store::{Gauges, RESERVED, Replies, Reply, lean};
 
 use crate::commands::Known;
 use crate::config::Config;
@@ -45,6 +45,9 @@ struct Rules {
     users: Arc<Users>,
     /// The range of the keys that they may use.
     range: Option<Range>,
+    /// False if every user may do everything.
+    is_on: bool,
+    gauges: Gauges,
 }
 
 /// The state of a site's users.
@@ -116,13 +119,18 @@ impl Users {
             return None;
         }
         let channels = match name {
-            "publish" | "quipu.relay" => 1..2,
+            "publish" | "quipu.relay" => 1..words.len().min(2),
             "subscribe" | "psubscribe" => 1..words.len(),
             _ => 0..0,
         };
         let keys = table::keys_of(place, command, words);
         let call = Call { place, words, keys, channels, has_patterns: name == "psubscribe" };
         user.denial(&call).map(|denial| (denial, name))
+    }
+
+    /// Returns true if a user may run a command. Missing arguments count as allowed.
+    pub(crate) fn allows(&self, user: &str, command: Known, words: &[&[u8]]) -> bool {
+        self.denial(user, command, words).is_none()
     }
 
     /// Returns the option of `SORT` for which a user would have to read all keys, and may not.
@@ -143,12 +151,21 @@ impl Users {
 
 impl Guard for Rules {
     fn refuse(&self, user: &str, words: &[&[u8]]) -> Option<String> {
-        let command = Known::find(words)?;
+        let command = Known::find(words).filter(|_| self.is_on)?;
         if self.range.is_some_and(|range| !range.holds(command, words)) {
             return Some(IN_SCRIPT.to_owned());
         }
         let (denial, _) = self.users.denial(user, command, words)?;
         Some(in_script(denial))
+    }
+
+    fn allows(&self, user: &str, words: &[&[u8]]) -> Option<bool> {
+        let command = Known::find(words)?;
+        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, words))
+    }
+
+    fn gauges(&self) -> Gauges {
+        self.gauges
     }
 }
 
@@ -280,11 +297,11 @@ impl Server {
     /// Gives the rules for scripts to the homes that are here.
     fn set_guards(&mut self) {
         let (count, users) = (self.ranges.as_ref().map(|ranges| ranges.count), Arc::clone(&self.acl.users));
-        let is_guarded = self.acl.is_on || count.is_some();
+        let (is_on, gauges) = (self.acl.is_on || count.is_some(), self.gauges());
         for shard in self.shards_mut() {
             let range = count.map(|count| Range { number: shard.range, count });
-            let rules = Rules { users: Arc::clone(&users), range };
-            shard.site.set_guard(is_guarded.then(|| Arc::new(rules) as Arc<dyn Guard>));
+            let rules = Rules { users: Arc::clone(&users), range, is_on, gauges };
+            shard.site.set_guard(Some(Arc::new(rules)));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use quipu_store::Output;
 
-use super::{SYNTAX, is};
+use super::is;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -39,5 +39,11 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// There is no debugger, so only `NO` is accepted.
 pub(super) fn debug(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    if is(arguments[0], "no") { session.out.status("OK") } else { session.out.error(SYNTAX) }
+    match arguments[0] {
+        mode if is(mode, "no") => session.out.status("OK"),
+        mode if is(mode, "yes") || is(mode, "sync") => {
+            session.out.error("ERR this server has no Lua debugger")
+        }
+        _ => session.out.error("ERR Use SCRIPT DEBUG YES/SYNC/NO"),
+    }
 }

@@ -50,7 +50,8 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     let length = text.parse::<usize>().ok();
     let mut parts = |count: usize| (0..count).map(|_| next(bytes, depth + 1)).collect::<Option<Vec<_>>>();
     Some(match (mark, length) {
-        (b'+', _) => Reply::Text(Text(content.to_vec())),
+        (b'#', _) => Reply::Integer((text == "t").into()),
+        (b'+' | b'(', _) => Reply::Text(Text(content.to_vec())),
         (b'-', _) => Reply::Error(String::from_utf8_lossy(content).into_owned()),
         (b':', _) => Reply::Integer(text.parse().ok()?),
         (b',', _) => Reply::Double(Score(text.parse().ok()?)),

@@ -95,13 +95,7 @@ impl Writer {
 
     /// Writes a text that clients show as it is.
     pub(crate) fn text(&mut self, text: &[u8]) {
-        if self.is_third {
-            self.length(b'=', text.len() + 4);
-            self.put(b"txt:");
-            self.payload(text);
-        } else {
-            self.bulk(text);
-        }
+        self.verbatim(*b"txt", text);
     }
 
     /// Begins a message that is not a reply.
@@ -135,6 +129,28 @@ impl Output for Writer {
 
     fn number(&mut self, text: &str) {
         if self.is_third { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
+    }
+
+    fn boolean(&mut self, value: bool) {
+        if self.is_third {
+            self.put(if value { b"#t\r\n" } else { b"#f\r\n" });
+        } else {
+            self.integer(value.into());
+        }
+    }
+
+    fn big_number(&mut self, digits: &str) {
+        if self.is_third { self.line(b'(', digits.as_bytes()) } else { self.bulk(digits.as_bytes()) }
+    }
+
+    fn verbatim(&mut self, [first, second, third]: [u8; 3], text: &[u8]) {
+        if self.is_third {
+            self.length(b'=', text.len() + 4);
+            self.put(&[first, second, third, b':']);
+            self.payload(text);
+        } else {
+            self.bulk(text);
+        }
     }
 
     fn null(&mut self) {

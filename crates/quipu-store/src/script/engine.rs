@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 
 use quipu_lua::{Machine, Program, Table, Value};
 
+use super::flags::Flags;
 use super::registry::Registry;
 use super::{Hash, MEMORY, library};
 use crate::commands::Failure;
 
 /// Most compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;
+
+/// Most bytes of compiled programs, with the same effect.
+const MAX_PROGRAM_BYTES: usize = 16 << 20;
 
 /// The names of scripts and libraries in errors, as in Redis.
 const NAME: &str = "user_script";
@@ -37,8 +41,8 @@ pub(super) struct Engine {
 
 pub(super) struct Parts {
     pub(super) machine: Machine,
-    /// Programs, and whether they are read-only.
-    programs: BTreeMap<Hash, (Program, bool)>,
+    /// Programs by their hash, and whether they are libraries.
+    programs: BTreeMap<(Hash, bool), (Program, Flags)>,
     next: Option<Program>,
     launcher: Program,
     /// The names `KEYS` and `ARGV`.
@@ -64,6 +68,8 @@ impl std::ops::DerefMut for Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         if let Some(mut parts) = self.parts.take() {
+            parts.next = None;
+            parts.names.iter().for_each(|name| parts.machine.globals().set(name.clone(), Value::Nil));
             parts.machine.stop();
             IDLE.set(Some(parts));
         }
@@ -74,8 +80,8 @@ impl Engine {
     /// Takes the thread's interpreter, or makes one.
     pub(super) fn take(rng: &mut fastrand::Rng) -> Self {
         let parts = IDLE.take().unwrap_or_else(|| {
-            let machine = Machine::new(rng.u64(..));
-            let redis = library::install(&machine);
+            let mut machine = Machine::new(rng.u64(..));
+            let redis = library::install(&mut machine);
             let names = [b"KEYS", b"ARGV"].map(|name| machine.maker().text(name));
             let launcher = machine.compile(LAUNCHER, "").expect("the launcher is valid");
             Box::new(Parts { machine, programs: BTreeMap::new(), next: None, launcher, names, redis })
@@ -85,32 +91,39 @@ impl Engine {
 }
 
 impl Parts {
-    /// Compiles a script, unless it is known. Fails with the error reply.
-    pub(super) fn check(&mut self, hash: &Hash, text: &[u8]) -> Result<(), Failure> {
-        if self.programs.contains_key(hash) {
-            return Ok(());
+    /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
+    fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<(Program, Flags), Failure> {
+        if let Some(known) = self.programs.get(&(*hash, is_library)) {
+            return Ok(known.clone());
         }
-        let is_read_only = options(text)?;
-        let program = self.machine.compile(text, NAME).map_err(|problem| {
-            Failure::from(format!("ERR Error compiling script (new function): {problem}"))
-        })?;
-        self.keep(*hash, program, is_read_only);
-        Ok(())
+        let (flags, name, kind) = if is_library {
+            (Flags::default(), LIBRARY, "function")
+        } else {
+            (Flags::of_script(text)?, NAME, "script (new function)")
+        };
+        if self.programs.len() >= PROGRAMS || self.machine.memory() > MAX_PROGRAM_BYTES {
+            self.forget_programs();
+        }
+        let program = if text.len() > MEMORY {
+            Err("chunk is too large".to_owned())
+        } else {
+            self.machine.compile(text, name)
+        };
+        let program =
+            program.map_err(|problem| Failure::from(format!("ERR Error compiling {kind}: {problem}")))?;
+        self.programs.insert((*hash, is_library), (program.clone(), flags));
+        Ok((program, flags))
     }
 
-    fn keep(&mut self, hash: Hash, program: Program, is_read_only: bool) {
-        if self.programs.len() >= PROGRAMS {
-            self.programs.clear();
-        }
-        self.programs.insert(hash, (program, is_read_only));
+    pub(super) fn forget_programs(&mut self) {
+        self.programs.clear();
     }
 
-    /// Chooses the next script. Returns true if it says that it only reads.
-    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<bool, Failure> {
-        self.check(hash, text)?;
-        let (program, is_read_only) = &self.programs[hash];
-        self.next = Some(program.clone());
-        Ok(*is_read_only)
+    /// Chooses the next script, and returns its flags. Fails with the error reply.
+    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<Flags, Failure> {
+        let (program, flags) = self.program(hash, text, false)?;
+        self.next = Some(program);
+        Ok(flags)
     }
 
     /// Begins the script that was chosen.
@@ -136,11 +149,7 @@ impl Parts {
         (keys, arguments): (&[&[u8]], &[&[u8]]),
         seed: u64,
     ) -> Result<(), Failure> {
-        let known = self.programs.get(hash).map(|(program, _)| program.clone());
-        let program = known.map_or_else(|| self.machine.compile(text, LIBRARY), Ok);
-        let program =
-            program.map_err(|text| Failure::from(format!("ERR Error compiling function: {text}")))?;
-        self.keep(*hash, program.clone(), false);
+        let (program, _) = self.program(hash, text, true)?;
         self.set_words(keys, arguments);
         let name = name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes()));
         let [open, close] = &library::HIDDEN;
@@ -162,30 +171,4 @@ impl Parts {
         }
         table
     }
-}
-
-/// Reads the line `#!lua flags=...`. Returns true if the script says that it only reads.
-pub(super) fn options(text: &[u8]) -> Result<bool, Failure> {
-    let Some(line) = text.strip_prefix(b"#!") else { return Ok(false) };
-    let end = line.iter().position(|byte| *byte == b'\n');
-    let end = end.ok_or(Failure::new("ERR Invalid script shebang"))?;
-    let line = String::from_utf8_lossy(&line[..end]);
-    let mut words = line.split_whitespace();
-    let engine = words.next().unwrap_or_default();
-    if engine != "lua" {
-        return Err(Failure::from(format!("ERR Unexpected engine in script shebang: #!{engine}")));
-    }
-    let mut is_read_only = false;
-    for word in words {
-        let flags = word.strip_prefix("flags=");
-        let flags = flags.ok_or_else(|| Failure::from(format!("ERR Unknown lua shebang option: {word}")))?;
-        for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
-            match flag {
-                "no-writes" => is_read_only = true,
-                "allow-oom" | "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
-                _ => return Err(Failure::from(format!("ERR Unexpected flag in script shebang: {flag}"))),
-            }
-        }
-    }
-    Ok(is_read_only)
 }

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quipu_rdb::{libraries, seal_libraries};
 use serde::{Deserialize, Serialize};
 
 use super::engine::Engine;
+use super::flags::{FLAGS, Flags};
 use super::{Hash, SLICE, Script, hash, library};
 use crate::commands::{Failure, RESERVED, fits, is};
 use crate::{Output, Store, lean};
@@ -22,10 +24,6 @@ const FORMAT: u8 = 5;
 
 /// Most steps of a library until it has registered its functions.
 const STEPS: u64 = 50 * SLICE;
-
-/// The flags of functions, in the order of their bits.
-pub(super) const FLAGS: [&str; 5] =
-    ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
 pub(super) const NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
@@ -57,12 +55,6 @@ pub(crate) struct Libraries {
 /// Returns true if a library or a function can have this name.
 pub(super) fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-}
-
-impl Function {
-    pub(super) const fn is_reader(&self) -> bool {
-        self.flags & 1 > 0
-    }
 }
 
 impl Libraries {
@@ -142,9 +134,9 @@ impl Store {
         self.libraries().find(name).map(|(_, _, library)| &library.code[..])
     }
 
-    /// Returns true if the function with this name says that it only reads.
-    pub(crate) fn is_reading_function(&self, name: &[u8]) -> bool {
-        self.libraries().find(name).is_some_and(|(function, ..)| function.is_reader())
+    /// Returns the flags of the function with this name.
+    pub(super) fn flags_of_function(&self, name: &[u8]) -> Flags {
+        Flags(self.libraries().find(name).map(|(function, ..)| function.flags))
     }
 
     /// Executes `FUNCTION` with a subcommand that concerns the libraries. The words begin with that.
@@ -248,9 +240,9 @@ impl Store {
     fn functions_in(&mut self, text: &[u8]) -> Result<Vec<Function>, Failure> {
         let mut engine = Engine::take(&mut self.rng);
         engine.begin_library((&hash(text), text), None, (&[], &[]), self.rng.u64(..))?;
-        let mut script = Script::new(engine, String::new(), true);
-        script.registry = Some(script.engine.registry());
-        let problem = match script.advance(self, STEPS) {
+        let mut script = Script::new(engine, String::new(), Flags::default(), true)?;
+        script.state.registry = Some(script.engine.registry());
+        let problem = match script.advance(self, STEPS, Duration::ZERO) {
             Ok(true) => None,
             Ok(false) => Some("ERR FUNCTION LOAD timeout".to_owned()),
             Err(error) => Some(library::error_text(&error)),
@@ -258,7 +250,8 @@ impl Store {
         if let Some(problem) = problem {
             return Err(Failure::from(format!("ERR Error registering functions: {problem}")));
         }
-        let functions = script.registry.take().map(|mut registry| std::mem::take(&mut registry.functions));
+        let functions =
+            script.state.registry.take().map(|mut registry| std::mem::take(&mut registry.functions));
         functions.filter(|found| !found.is_empty()).ok_or(Failure::new("ERR No functions registered"))
     }
 
@@ -355,14 +348,10 @@ impl Script {
     ) -> Result<Self, Failure> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or(Failure::new("ERR Function not found"))?;
-        if is_read_only && !function.is_reader() {
-            return Err(Failure::new("ERR Can not execute a script with write flag using *_ro command."));
-        }
         let mut engine = Engine::take(&mut store.rng);
         engine.begin_library((&hash, &library.code), Some(&function.name), words, store.rng.u64(..))?;
-        let is_read_only = function.is_reader();
-        let mut script = Self::new(engine, function.name, is_read_only);
-        script.registry = Some(script.engine.registry());
+        let mut script = Self::new(engine, function.name, Flags(Some(function.flags)), is_read_only)?;
+        script.state.registry = Some(script.engine.registry());
         Ok(script)
     }
 }

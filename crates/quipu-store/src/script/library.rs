@@ -1,47 +1,62 @@
 //! The table `redis` that scripts see.
 
-use quipu_lua::{Call, Error, Host, Machine, Native, Value, general};
-use smallvec::SmallVec;
+use quipu_lua::{Call, Error, Machine, Native, Value};
 
-use super::Caller;
-use super::registry::Registry;
-use super::replies::LuaReply;
-use crate::{Command, Output, RESERVED};
+use super::context::REPL_ALL;
 
 pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";
 
-const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
+/// The time for hashing a byte, as the number of bytes that are copied in the same time.
+const HASHING: usize = 8;
 
-/// The work of a command, as the number of bytes that are written in the same time.
-const COMMAND: usize = 3200;
+/// The functions that the [context](super::context::Context) implements.
+#[derive(Clone, Copy)]
+pub(super) enum Function {
+    Call,
+    Pcall,
+    SetResp,
+    SetRepl,
+    CheckAcl,
+    Log,
+    Register,
+    Open,
+    Close,
+}
 
-/// The numbers of the functions that the context implements.
-const CALL: u8 = 0;
-const PCALL: u8 = 1;
-const SETRESP: u8 = 2;
-const REGISTER: u8 = 3;
-const OPEN: u8 = 4;
-const CLOSE: u8 = 5;
+impl Function {
+    /// All functions by their number.
+    pub(super) const ALL: [Self; 9] = [
+        Self::Call,
+        Self::Pcall,
+        Self::SetResp,
+        Self::SetRepl,
+        Self::CheckAcl,
+        Self::Log,
+        Self::Register,
+        Self::Open,
+        Self::Close,
+    ];
+
+    const fn named(self, name: &'static str) -> Native {
+        Native::of_host(name, self as u8)
+    }
+}
 
 /// The functions with which the launcher of libraries opens and closes the [registry](super::registry::Registry).
-pub(super) static HIDDEN: [Native; 2] = [Native::of_host("open", OPEN), Native::of_host("close", CLOSE)];
+pub(super) static HIDDEN: [Native; 2] = [Function::Open.named("open"), Function::Close.named("close")];
 
 /// The function that only libraries see.
-static REGISTER_FUNCTION: Native = Native::of_host("register_function", REGISTER);
+static REGISTER_FUNCTION: Native = Function::Register.named("register_function");
 
 static FUNCTIONS: &[Native] = &[
-    Native::of_host("call", CALL),
-    Native::of_host("pcall", PCALL),
-    Native::of_host("setresp", SETRESP),
-    Native::new("acl_check_cmd", |call| {
-        let is_known = Command::find(&call.bytes(0)?).is_some();
-        if !is_known {
-            return Err(plain(call, "ERR Invalid command passed to redis.acl_check_cmd()"));
-        }
-        call.give(true);
-        Ok(())
-    }),
+    Function::Call.named("call"),
+    Function::Pcall.named("pcall"),
+    Function::SetResp.named("setresp"),
+    Function::SetRepl.named("set_repl"),
+    Function::CheckAcl.named("acl_check_cmd"),
+    Function::Log.named("log"),
+    // These two do the same in Redis, unless a debugger runs.
     Native::new("breakpoint", |call| {
         call.give(false);
         Ok(())
@@ -54,25 +69,17 @@ static FUNCTIONS: &[Native] = &[
         give_field(call, b"err", &[code, text].concat());
         Ok(())
     }),
-    Native::new("log", |call| {
-        if call.len() < 2 {
-            return Err(plain(call, "ERR redis.log() requires two arguments or more."));
-        }
-        if !(0..4).contains(&call.integer(0)?) {
-            return Err(plain(call, "ERR Invalid debug level."));
-        }
-        Ok(())
-    }),
     Native::new("replicate_commands", |call| {
         call.give(true);
         Ok(())
     }),
-    Native::new("set_repl", |_| Ok(())),
     Native::new("sha1hex", |call| {
         if call.len() != 1 {
             return Err(plain(call, "ERR wrong number of arguments"));
         }
-        let hash = super::hash(&call.bytes(0)?);
+        let text = call.get(0).to_bytes().unwrap_or_default();
+        call.spend(HASHING * (text.len() + 64));
+        let hash = super::hash(&text);
         let hash = call.maker().text(&hash);
         call.give(hash);
         Ok(())
@@ -91,7 +98,7 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
 
 /// Adds `redis` to the global variables, and prevents changes of all tables that scripts share. Returns the name `redis`, its
 /// value, and its value for libraries.
-pub(super) fn install(machine: &Machine) -> [Value; 3] {
+pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let (globals, maker) = (machine.globals(), machine.maker());
     let redis = maker.table(0, FUNCTIONS.len());
     for function in FUNCTIONS {
@@ -106,7 +113,7 @@ pub(super) fn install(machine: &Machine) -> [Value; 3] {
         ("REPL_AOF", 1.0),
         ("REPL_SLAVE", 2.0),
         ("REPL_REPLICA", 2.0),
-        ("REPL_ALL", 3.0),
+        ("REPL_ALL", REPL_ALL.into()),
         ("REDIS_VERSION_NUM", 458_752.0),
     ];
     for (name, number) in numbers {
@@ -128,13 +135,16 @@ pub(super) fn install(machine: &Machine) -> [Value; 3] {
     shown.set_meta(Some(meta.clone()));
     let name = maker.text(b"redis");
     globals.set(name.clone(), Value::Table(redis.clone()));
-    let libraries = globals.values();
+    let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
     for table in [&meta, globals, machine.strings(), &shown]
         .into_iter()
         .chain(libraries.iter().filter_map(Value::table))
     {
         table.fix();
     }
+    // Only one of the two is a global variable at a time.
+    machine.keep(Value::Table(redis.clone()));
+    machine.keep(Value::Table(shown.clone()));
     [name, Value::Table(redis), Value::Table(shown)]
 }
 
@@ -158,113 +168,6 @@ fn give_field(call: &mut Call<'_>, name: &[u8], text: &[u8]) {
     let table = call.maker().table(0, 1);
     table.set(call.maker().text(name), call.maker().text(text));
     call.give(table);
-}
-
-/// The functions of `redis` that need the store.
-pub(super) struct Context<'a> {
-    pub(super) caller: &'a mut dyn Caller,
-    pub(super) is_read_only: bool,
-    pub(super) is_third: &'a mut bool,
-    pub(super) has_written: &'a mut bool,
-    /// The functions of the library that runs, if one does.
-    pub(super) registry: Option<&'a mut Registry>,
-}
-
-impl Host for Context<'_> {
-    fn call(&mut self, function: u8, call: &mut Call<'_>) -> Result<(), Error> {
-        if function >= REGISTER {
-            let registry = self.registry.as_mut().ok_or_else(|| plain(call, NOT_LOADING))?;
-            match function {
-                OPEN => registry.open(call),
-                CLOSE => registry.close(),
-                _ => return registry.register(call),
-            }
-            return Ok(());
-        }
-        if function == SETRESP {
-            let version = call.integer(0)?;
-            if !(2..=3).contains(&version) {
-                return Err(plain(call, "ERR RESP version must be 2 or 3."));
-            }
-            *self.is_third = version == 3;
-            return Ok(());
-        }
-        call.spend(COMMAND);
-        let mut reply = LuaReply::new(call.maker(), *self.is_third);
-        match words(call) {
-            Ok(words) => {
-                let words: SmallVec<[&[u8]; 8]> = words.iter().map(bytes).collect();
-                self.execute(&words, &mut reply);
-            }
-            Err(problem) => reply.error(problem),
-        }
-        let is_error = reply.is_error;
-        let value = reply.take();
-        if is_error && function == CALL {
-            return Err(Error::new(value));
-        }
-        call.give(value);
-        Ok(())
-    }
-}
-
-/// Returns the arguments as texts.
-fn words(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
-    if call.is_empty() {
-        return Err("ERR Please specify at least one argument for this redis lib call");
-    }
-    let word = |index| match call.get(index) {
-        Value::Text(text) => Ok(Value::Text(text.clone())),
-        // Fewer digits would lose a part of the number.
-        Value::Number(number) => Ok(call.maker().text(general(*number, 17, false).as_bytes())),
-        _ => Err("ERR Lua redis lib command arguments must be strings or integers"),
-    };
-    (0..call.len()).map(word).collect()
-}
-
-fn bytes(word: &Value) -> &[u8] {
-    match word {
-        Value::Text(text) => text.bytes(),
-        _ => &[],
-    }
-}
-
-impl Context<'_> {
-    fn execute(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        let Some(command) = Command::find(words[0]) else { return self.execute_other(words, out) };
-        if command.is_script() {
-            out.error(NO_SCRIPT);
-        } else if !command.takes(words.len()) {
-            out.error("ERR Wrong number of args calling Redis command from script");
-        } else if command.keys_in(&words[1..]).any(|at| words[at + 1].starts_with(RESERVED)) {
-            out.error("ERR this key is reserved for the server");
-        } else if command.reads_streams() && command.waits(&words[1..]) {
-            let name = String::from_utf8_lossy(words[0]);
-            out.error(&format!("ERR {name} command is not allowed with BLOCK option from scripts"));
-        } else if command.writes && self.is_read_only {
-            out.error("ERR Write commands are not allowed from read-only scripts.");
-        } else {
-            *self.has_written |= command.writes;
-            self.caller.call(command, words, out);
-        }
-    }
-
-    fn execute_other(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        let name = words[0].to_ascii_lowercase();
-        match (&*name, words) {
-            (b"time", [_]) => {
-                let now = self.caller.store().now();
-                out.array(2);
-                out.bulk((now / 1000).to_string().as_bytes());
-                out.bulk((now % 1000 * 1000).to_string().as_bytes());
-            }
-            (b"ping", [_]) => out.status("PONG"),
-            (b"ping" | b"echo", [_, text]) => out.bulk(text),
-            _ if self.caller.call_other(words, out) => {}
-            (b"select", [_, b"0"]) => out.status("OK"),
-            _ => out.error("ERR Unknown Redis command called from script"),
-        }
-    }
 }
 
 /// Returns the error reply for an error that the script with this name has not caught.

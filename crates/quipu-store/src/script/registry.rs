@@ -2,8 +2,12 @@
 
 use quipu_lua::{Call, Error, Table, Value};
 
-use super::functions::{FLAGS, Function, NAME, is_name};
+use super::flags::bit_of;
+use super::functions::{Function, NAME, is_name};
 use super::library::{NOT_LOADING, plain};
+
+/// Most bytes of the names and descriptions of a library's functions.
+const MAX_BYTES: usize = 4 << 20;
 
 /// The functions of a library, and the global variables that it sees.
 pub(super) struct Registry {
@@ -15,6 +19,8 @@ pub(super) struct Registry {
     /// The functions by name, while the library runs.
     callbacks: Option<Table>,
     pub(super) functions: Vec<Function>,
+    /// The bytes of their names and descriptions.
+    bytes: usize,
 }
 
 impl Drop for Registry {
@@ -25,7 +31,7 @@ impl Drop for Registry {
 
 impl Registry {
     pub(super) const fn new(globals: Table, words: [Value; 2], redis: [Value; 3]) -> Self {
-        Self { globals, words, redis, callbacks: None, functions: Vec::new() }
+        Self { globals, words, redis, callbacks: None, functions: Vec::new(), bytes: 0 }
     }
 
     /// Begins a library. Gives the table that will have its functions.
@@ -50,14 +56,14 @@ impl Registry {
         let fail = |text: &str| plain(call, &format!("ERR {text}"));
         let callbacks = self.callbacks.as_ref().ok_or_else(|| plain(call, NOT_LOADING))?;
         let (function, callback) = match (call.len(), call.get(0)) {
-            (1, Value::Table(options)) => named(options).map_err(fail)?,
+            (1, Value::Table(options)) => named(call, options).map_err(fail)?,
             (1, _) => {
                 return Err(fail(
                     "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).",
                 ));
             }
             (2, name) => {
-                let name = text(name)
+                let name = text(call, name)
                     .ok_or_else(|| fail("first argument to redis.register_function must be a string"))?;
                 let callback = function(call.get(1));
                 let callback = callback
@@ -69,28 +75,36 @@ impl Registry {
         if !is_name(&function.name) {
             return Err(fail(NAME));
         }
+        let bytes = size_of::<Function>()
+            + function.name.len()
+            + function.description.as_ref().map_or(0, String::len);
+        if self.bytes + bytes > MAX_BYTES {
+            return Err(fail("the names and descriptions of the library's functions are too large"));
+        }
+        call.spend(self.bytes / 4);
         if self.functions.iter().any(|other| other.name.eq_ignore_ascii_case(&function.name)) {
             return Err(fail("Function already exists in the library"));
         }
         callbacks.set(call.maker().text(function.name.as_bytes()), callback);
         self.functions.push(function);
+        self.bytes += bytes;
         Ok(())
     }
 }
 
 /// Reads the named arguments of `redis.register_function`.
-fn named(options: &Table) -> Result<(Function, Value), &'static str> {
+fn named(call: &Call<'_>, options: &Table) -> Result<(Function, Value), &'static str> {
     let (mut found, mut name, mut callback) = (Function::default(), None, None);
     for (key, value) in options.entries() {
-        match text(&key).as_deref() {
+        match text(call, &key).as_deref() {
             Some("function_name") => {
-                let text = text(&value);
+                let text = text(call, &value);
                 name = Some(
                     text.ok_or("function_name argument given to redis.register_function must be a string")?,
                 );
             }
             Some("description") => {
-                let text = text(&value);
+                let text = text(call, &value);
                 let text =
                     text.ok_or("description argument given to redis.register_function must be a string")?;
                 found.description = Some(text);
@@ -108,6 +122,7 @@ fn named(options: &Table) -> Result<(Function, Value), &'static str> {
                         "flags argument to redis.register_function must be a table representing function flags",
                     );
                 };
+                call.spend(64 * flags.len());
                 found.flags = flags_in(flags).ok_or("unknown flag given")?;
             }
             _ => return Err("unknown argument given to redis.register_function"),
@@ -119,14 +134,13 @@ fn named(options: &Table) -> Result<(Function, Value), &'static str> {
 
 /// Returns the set of flags in a list, unless one is unknown.
 fn flags_in(list: &Table) -> Option<u8> {
-    (1..=list.len()).try_fold(0, |flags, index| {
-        let name = text(&list.get_index(index))?;
-        Some(flags | 1 << FLAGS.iter().position(|flag| *flag == name)?)
-    })
+    (1..=list.len()).try_fold(0, |flags, index| Some(flags | bit_of(&list.get_index(index).to_bytes()?)?))
 }
 
-fn text(value: &Value) -> Option<String> {
-    value.to_bytes().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+fn text(call: &Call<'_>, value: &Value) -> Option<String> {
+    let bytes = value.to_bytes()?;
+    call.spend(4 * bytes.len());
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn function(value: &Value) -> Option<Value> {

@@ -1,6 +1,6 @@
 //! Replies as values of Lua, and values as replies.
 
-use quipu_lua::{Maker, Table, Value, to_integer};
+use quipu_lua::{Maker, Table, Text, Value, to_integer};
 
 use crate::Output;
 
@@ -10,8 +10,11 @@ const DEEPEST: usize = 500;
 /// Largest reply in bytes. A table can contain another one, or a long text, many times.
 const LARGEST: usize = 256 << 20;
 
-/// Approximate size of a value in a reply, beside its text.
-const VALUE: usize = 16;
+/// The size that a value counts in a reply beside its text, and what a table and a double add. Writing a reply cannot pause, so
+/// these follow the time that it takes.
+const VALUE: usize = 64;
+const TABLE: usize = 192;
+const DOUBLE: usize = 768;
 
 /// Builds the value that a script sees of a command's reply.
 pub(super) struct LuaReply {
@@ -23,6 +26,8 @@ pub(super) struct LuaReply {
     done: Value,
     /// True if the whole reply is an error.
     pub(super) is_error: bool,
+    /// True if the reply exceeds the memory limit of the script. The rest is discarded.
+    is_full: bool,
 }
 
 struct Open {
@@ -45,14 +50,24 @@ enum Kind {
 
 impl LuaReply {
     pub(super) const fn new(maker: Maker, is_third: bool) -> Self {
-        Self { maker, is_third, open: Vec::new(), done: Value::Nil, is_error: false }
+        Self { maker, is_third, open: Vec::new(), done: Value::Nil, is_error: false, is_full: false }
     }
 
-    pub(super) fn take(self) -> Value {
-        self.done
+    /// Returns the value, unless it needs too much memory.
+    pub(super) fn take(self) -> Option<Value> {
+        (!self.is_full).then_some(self.done)
+    }
+
+    /// Returns true if this many more bytes are allowed.
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.is_full |= !self.maker.has_room(bytes);
+        !self.is_full
     }
 
     fn push(&mut self, mut value: Value) {
+        if !self.reserve(0) {
+            return;
+        }
         while let Some(open) = self.open.last_mut() {
             match (open.kind, open.key.take()) {
                 (Kind::List, _) => open.table.push(value),
@@ -87,8 +102,15 @@ impl LuaReply {
 
     fn begin(&mut self, kind: Kind, missing: usize) {
         let kind = if self.is_third { kind } else { Kind::List };
-        let table =
-            if kind == Kind::List { self.maker.table(missing, 0) } else { self.maker.table(0, missing) };
+        let (elements, entries) = match kind {
+            Kind::List => (missing, 0),
+            Kind::Map => (0, missing / 2),
+            Kind::Set => (0, missing),
+        };
+        if !self.reserve(missing.saturating_mul(size_of::<Value>())) {
+            return;
+        }
+        let table = self.maker.table(elements, entries);
         if missing == 0 {
             let value = self.wrap(table, kind);
             self.push(value);
@@ -99,6 +121,10 @@ impl LuaReply {
 }
 
 impl Output for LuaReply {
+    fn is_full(&self) -> bool {
+        self.is_full
+    }
+
     fn status(&mut self, text: &str) {
         let table = self.field(b"ok", self.maker.text(text.as_bytes()));
         self.push(Value::Table(table));
@@ -115,8 +141,9 @@ impl Output for LuaReply {
     }
 
     fn bulk(&mut self, value: &[u8]) {
-        let value = self.maker.text(value);
-        self.push(value);
+        if self.reserve(value.len()) {
+            self.push(self.maker.text(value));
+        }
     }
 
     fn number(&mut self, text: &str) {
@@ -166,81 +193,141 @@ impl Output for LuaReply {
     }
 }
 
+/// The types in which the result of a script is written.
+#[derive(Clone, Copy)]
+pub(super) struct Types {
+    /// True if the script has asked for the types of RESP3.
+    pub(super) is_third: bool,
+    /// False if the receiver knows no booleans, big numbers and verbatim strings.
+    pub(super) are_all_known: bool,
+}
+
+/// The reply that a table stands for.
+enum Shape {
+    Error(Text),
+    Status(Text),
+    Double(f64),
+    BigNumber(Text),
+    Verbatim { format: Text, text: Text },
+    Map(Table),
+    Set(Table),
+    List,
+}
+
+impl Shape {
+    fn of(table: &Table) -> Self {
+        let text = |table: &Table, name: &[u8]| match table.get_text(name) {
+            Value::Text(text) => Some(text),
+            _ => None,
+        };
+        let inner = |name: &[u8]| table.get_text(name).table().cloned();
+        let double = || match table.get_text(b"double") {
+            Value::Number(number) => Some(Self::Double(number)),
+            _ => None,
+        };
+        let verbatim = |fields| {
+            Some(Self::Verbatim { format: text(&fields, b"format")?, text: text(&fields, b"string")? })
+        };
+        (text(table, b"err").map(Self::Error))
+            .or_else(|| text(table, b"ok").map(Self::Status))
+            .or_else(double)
+            .or_else(|| text(table, b"big_number").map(Self::BigNumber))
+            .or_else(|| inner(b"verbatim_string").and_then(verbatim))
+            .or_else(|| inner(b"map").map(Self::Map))
+            .or_else(|| inner(b"set").map(Self::Set))
+            .unwrap_or(Self::List)
+    }
+}
+
 /// Writes the result of a script as a reply.
-pub(super) fn reply(value: Option<&Value>, out: &mut dyn Output) {
+pub(super) fn reply(value: Option<&Value>, types: Types, out: &mut dyn Output) {
     let value = value.unwrap_or(&Value::Nil);
-    let mut left = LARGEST;
-    if has_room(value, &mut left, 0) {
-        write(value, out, 0);
+    if room_after(value, LARGEST, 0).is_some() {
+        types.write(value, out, 0);
     } else {
         out.error("ERR the reply of the script is too long");
     }
 }
 
-/// Returns true if a value fits into a reply of `left` bytes, and subtracts its size.
-fn has_room(value: &Value, left: &mut usize, depth: usize) -> bool {
-    let text = if let Value::Text(text) = value { text.bytes().len() } else { 0 };
-    *left = left.saturating_sub(VALUE + text);
-    match value {
-        Value::Table(table) if depth < DEEPEST => {
-            *left > 0
-                && (1..=elements(table)).all(|index| has_room(&table.get_index(index), left, depth + 1))
-                && ["map", "set"].iter().all(|name| match table.get_text(name.as_bytes()) {
-                    Value::Table(inner) => {
-                        inner.values().iter().all(|value| has_room(value, left, depth + 1))
-                    }
-                    _ => true,
-                })
+/// Returns what a value leaves of `room` bytes in a reply, if it fits.
+fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
+    let room = room.checked_sub(VALUE)?;
+    let table = match value {
+        Value::Text(text) => return room.checked_sub(text.bytes().len()),
+        Value::Table(table) if depth < DEEPEST => table,
+        _ => return Some(room),
+    };
+    let room = room.checked_sub(TABLE)?;
+    let after = |room, value: Value| room_after(&value, room, depth + 1);
+    match Shape::of(table) {
+        // A byte that is not UTF-8 becomes three.
+        Shape::Error(text) | Shape::Status(text) | Shape::BigNumber(text) => {
+            room.checked_sub(3 * text.bytes().len())
         }
-        _ => *left > 0,
+        Shape::Verbatim { text, .. } => room.checked_sub(text.bytes().len()),
+        Shape::Double(_) => room.checked_sub(DOUBLE),
+        Shape::Map(map) => {
+            map.entries().try_fold(room.checked_sub(8 * map.slots())?, |room, (key, value)| {
+                after(after(room, key)?, value)
+            })
+        }
+        Shape::Set(set) => set
+            .entries()
+            .try_fold(room.checked_sub(8 * set.slots())?, |room, (member, _)| after(room, member)),
+        Shape::List => elements(table).try_fold(room, after),
     }
 }
 
-/// Returns the number of elements before the first `nil`.
-fn elements(table: &Table) -> usize {
-    let is_there = |index: &usize| !table.get_index(*index).is_nil();
-    (1..usize::MAX).take_while(is_there).count()
+/// Returns the elements before the first `nil`.
+fn elements(table: &Table) -> impl Iterator<Item = Value> {
+    (1..usize::MAX).map(|index| table.get_index(index)).take_while(|value| !value.is_nil())
 }
 
-fn write(value: &Value, out: &mut dyn Output, depth: usize) {
-    match value {
-        Value::Text(text) => out.bulk(text.bytes()),
-        Value::Number(number) => out.integer(to_integer(*number)),
-        Value::Bool(true) => out.integer(1),
-        Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
-        Value::Table(table) => write_table(table, out, depth + 1),
-        _ => out.null(),
-    }
+/// Returns a text without line breaks.
+fn line(text: &Text) -> String {
+    String::from_utf8_lossy(text.bytes()).replace(['\r', '\n'], " ")
 }
 
-fn write_table(table: &Table, out: &mut dyn Output, depth: usize) {
-    if let Value::Text(text) = table.get_text(b"err") {
-        return out.error(&String::from_utf8_lossy(text.bytes()));
-    }
-    if let Value::Text(text) = table.get_text(b"ok") {
-        return out.status(&String::from_utf8_lossy(text.bytes()).replace(['\r', '\n'], " "));
-    }
-    if let Value::Number(number) = table.get_text(b"double") {
-        return out.double(number);
-    }
-    if let Value::Table(map) = table.get_text(b"map") {
-        let entries = map.entries();
-        out.map(entries.len());
-        for (key, value) in &entries {
-            write(key, out, depth);
-            write(value, out, depth);
+impl Types {
+    fn write(self, value: &Value, out: &mut dyn Output, depth: usize) {
+        match value {
+            Value::Text(text) => out.bulk(text.bytes()),
+            Value::Number(number) => out.integer(to_integer(*number)),
+            Value::Bool(value) if self.is_third && self.are_all_known => out.boolean(*value),
+            Value::Bool(value) if self.is_third || *value => out.integer((*value).into()),
+            Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
+            Value::Table(table) => self.write_table(table, out, depth + 1),
+            _ => out.null(),
         }
-        return;
     }
-    if let Value::Table(set) = table.get_text(b"set") {
-        let entries = set.entries();
-        out.set(entries.len());
-        for (member, _) in &entries {
-            write(member, out, depth);
+
+    fn write_table(self, table: &Table, out: &mut dyn Output, depth: usize) {
+        match Shape::of(table) {
+            Shape::Error(text) => out.error(&String::from_utf8_lossy(text.bytes())),
+            Shape::Status(text) => out.status(&line(&text)),
+            Shape::Double(number) => out.double(number),
+            Shape::BigNumber(digits) if self.are_all_known => out.big_number(&line(&digits)),
+            Shape::BigNumber(digits) => out.bulk(line(&digits).as_bytes()),
+            Shape::Verbatim { format, text } if self.are_all_known => {
+                let format = [0, 1, 2].map(|at| format.bytes().get(at).copied().unwrap_or(b' '));
+                out.verbatim(format, text.bytes());
+            }
+            Shape::Verbatim { text, .. } => out.bulk(text.bytes()),
+            Shape::Map(map) => {
+                out.map(map.entries().count());
+                for (key, value) in map.entries() {
+                    self.write(&key, out, depth);
+                    self.write(&value, out, depth);
+                }
+            }
+            Shape::Set(set) => {
+                out.set(set.entries().count());
+                set.entries().for_each(|(member, _)| self.write(&member, out, depth));
+            }
+            Shape::List => {
+                out.array(elements(table).count());
+                elements(table).for_each(|value| self.write(&value, out, depth));
+            }
         }
-        return;
     }
-    let count = elements(table);
-    out.array(count);
-    (1..=count).for_each(|index| write(&table.get_index(index), out, depth));
 }

@@ -107,3 +107,26 @@ fn a_library_leaves_nothing_behind() {
     call(&mut store, &["FUNCTION", "LOAD", "#!lua name=d\nreturn nope"]);
     assert_eq!(call(&mut store, &["EVAL", "return type(redis.call) .. #KEYS", "1", "k"]), bulk("function1"));
 }
+
+/// A collection runs during the first script, and during the library.
+#[test]
+fn functions_and_scripts_work_after_a_collection() {
+    let mut store = store("paris");
+    let large = "local a = {} for i = 1, 10 do a[i] = ('x'):rep(2^20) end";
+    call(&mut store, &["EVAL", large, "0"]);
+    let code = format!(
+        "#!lua name=a\n{large} redis.register_function('f', function() return redis.call('echo', 'fine') end)"
+    );
+    assert_eq!(call(&mut store, &["FUNCTION", "LOAD", &code]), bulk("a"));
+    assert_eq!(call(&mut store, &["FCALL", "f", "0"]), bulk("fine"));
+    let failure = call(&mut store, &["EVAL", &format!("{large} redis.call('nope')"), "0"]);
+    assert!(matches!(&failure, Reply::Error(text) if text.contains("Unknown Redis command")), "{failure:?}");
+}
+
+#[test]
+fn the_descriptions_of_a_library_have_a_limit() {
+    let code = "#!lua name=a\nlocal s = ('x'):rep(2^20) \
+                for i = 1, 100 do redis.register_function{function_name = 'f' .. i, callback = type, description = s} end";
+    let reply = call(&mut store("paris"), &["FUNCTION", "LOAD", code]);
+    assert!(matches!(&reply, Reply::Error(text) if text.contains("too large")), "{reply:?}");
+}

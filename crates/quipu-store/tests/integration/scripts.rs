@@ -1,7 +1,10 @@
 //! Scripts with the replies that Redis gives to them.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Command, Replies, Reply, Store};
+use quipu_store::{Caller, Command, Gauges, Recording, Replies, Reply, Store};
 
 /// Scripts and replies, in turn.
 const RECORDED: &str = include_str!("../scripts/recorded.txt");
@@ -183,4 +186,101 @@ fn no_script_harms_the_server() {
     ] {
         assert_eq!(run(&mut store, &[b"EVAL", script.as_bytes(), b"0"]), Reply::Integer(result), "{script}");
     }
+}
+
+fn eval(store: &mut Store, script: &str) -> String {
+    show(&run(store, &[b"EVAL", script.as_bytes(), b"0"]))
+}
+
+#[test]
+fn commands_count_for_the_memory_of_a_script() {
+    let text = "local s, t = ('x'):rep(2^20), {} for i = 1, 5000 do t[i] = s end";
+    for (script, problem) in [
+        ("return redis.call('rpush', 'l', unpack(t))", "arguments of this command are larger"),
+        ("redis.call('sadd', 's', s) return #redis.pcall('srandmember', 's', -5000)", "not enough memory"),
+        ("for i = 1, 5000 do redis.pcall('publish', 'c', s) end", "writes too much"),
+        ("for i = 1, 5000 do redis.pcall('set', 'k', s) end", "writes too much"),
+        ("local r = {} for i = 1, 5000 do r[i] = {ok = s} end return r", "reply of the script is too long"),
+        (
+            "local r = {set = {[s] = true}} for i = 1, 5000 do t[i] = r end return t",
+            "reply of the script is too long",
+        ),
+        (
+            "local r = {} for i = 1, 50 do r = {map = {[r] = 1, [{r}] = 1}} end return r",
+            "reply of the script is too long",
+        ),
+    ] {
+        let mut store = store();
+        store.limit_scripts(Some(1));
+        let reply = eval(&mut store, &format!("{text} {script}"));
+        assert!(store.unsent_memory() < 128 << 20, "{script}");
+        assert!(reply.contains(problem), "{script}: {reply:.100}");
+    }
+}
+
+/// A host at which each command takes a tenth of a second, and whose client is at another site.
+struct Slow(Store);
+
+impl Caller for Slow {
+    fn store(&mut self) -> &mut Store {
+        &mut self.0
+    }
+
+    fn is_remote(&self) -> bool {
+        true
+    }
+
+    fn gauges(&self) -> Option<Gauges> {
+        static TENTHS: AtomicU64 = AtomicU64::new(0);
+        let clock = || Duration::from_millis(100 * TENTHS.fetch_add(1, Ordering::Relaxed));
+        Some(Gauges { clock, allocated: None })
+    }
+}
+
+#[test]
+fn slow_commands_pause_and_stop_a_script() {
+    let (mut host, command) = (Slow(store()), Command::find(b"eval").unwrap());
+    let endless = b"while true do redis.call('incr', 'n') end";
+    let (mut script, mut replies) =
+        (host.0.begin_script(command, &[endless, b"0"]).unwrap(), Replies::default());
+    assert!(!script.run(&mut host, &mut replies));
+    assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"1\"");
+    script.run_at_once(&mut host, &mut replies);
+    assert!(show(&replies.take()[0]).contains("runs too long"));
+    assert!(matches!(run(&mut host.0, &[b"INCR", b"n"]), Reply::Integer(..100)));
+}
+
+#[test]
+fn older_sites_get_only_the_types_that_they_know() {
+    let recorded = |format: u8, script: &str| {
+        let (mut host, mut recording) = (Slow(store()), Recording::default());
+        host.0.write_format(format);
+        let command = Command::find(b"eval").unwrap();
+        host.0
+            .begin_script(command, &[script.as_bytes(), b"0"])
+            .unwrap()
+            .run_at_once(&mut host, &mut recording);
+        format!("{recording:?}")
+    };
+    let new = "redis.setresp(3) return {false, {big_number = '1'}, {verbatim_string = {format = 'txt', string = 'x'}}}";
+    assert_eq!(recorded(5, new), recorded(5, "return {0, '1', 'x'}"));
+    assert_ne!(recorded(6, new), recorded(5, new));
+}
+
+#[test]
+fn writes_cannot_be_hidden_from_replication() {
+    let mut store = store();
+    let reply = eval(&mut store, "redis.set_repl(redis.REPL_NONE) redis.call('set', 'k', 1)");
+    assert!(reply.starts_with("-ERR all writes are logged and replicated"), "{reply}");
+    let script = "redis.set_repl(redis.REPL_AOF) redis.call('get', 'k') redis.set_repl(redis.REPL_ALL) return redis.call('incr', 'k')";
+    assert_eq!(eval(&mut store, script), "1");
+}
+
+#[test]
+fn the_log_of_scripts_has_a_limit() {
+    let mut store = store();
+    eval(&mut store, "redis.log(3, 'a\\nb', 7, {}) for i = 1, 2000 do redis.log(0, ('x'):rep(5000)) end");
+    let log = store.take_script_log();
+    assert_eq!((&log.messages[0], log.messages[1].1.len()), (&(3, "a b 7".to_owned()), 1024));
+    assert!(log.dropped > 0 && log.messages.len() as u64 + log.dropped == 2001);
 }

@@ -30,6 +30,7 @@ mod proxy;
 mod ranges;
 mod redis;
 mod repair;
+mod scripts;
 mod settings;
 mod shared_log;
 mod sites;

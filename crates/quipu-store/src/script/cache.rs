@@ -1,0 +1,92 @@
+//! The texts of the scripts that `EVALSHA` can run.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Hash;
+use crate::commands::Failure;
+
+/// Most scripts that stay known without `SCRIPT LOAD`, as in Redis.
+const EVALUATED: usize = 500;
+
+/// Most bytes of those scripts. The latest one stays even if it is larger.
+const MAX_EVALUATED_BYTES: usize = 16 << 20;
+
+/// Most bytes of the scripts from `SCRIPT LOAD`. Clients rely on these, so none is evicted.
+const MAX_LOADED_BYTES: usize = 64 << 20;
+
+/// Approximate size of an entry, beside its text.
+const ENTRY: usize = 128;
+
+const FULL: &str = "OOM the script cache is full (64 MB): pass values as arguments, and call SCRIPT FLUSH";
+
+#[derive(Default)]
+pub(super) struct Cache {
+    /// The texts, and whether `SCRIPT LOAD` has brought them.
+    texts: BTreeMap<Hash, (Box<[u8]>, bool)>,
+    /// The others, oldest first.
+    evaluated: VecDeque<Hash>,
+    evaluated_bytes: usize,
+    loaded_bytes: usize,
+}
+
+impl Cache {
+    /// Adds a script for `SCRIPT LOAD`.
+    pub(super) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), Failure> {
+        if self.texts.get(&hash).is_some_and(|(_, is_loaded)| *is_loaded) {
+            return Ok(());
+        }
+        let size = ENTRY + text.len();
+        if self.loaded_bytes + size > MAX_LOADED_BYTES {
+            return Err(Failure::new(FULL));
+        }
+        self.loaded_bytes += size;
+        if self.texts.insert(hash, (text.into(), true)).is_some() {
+            self.evaluated.retain(|other| *other != hash);
+            self.evaluated_bytes -= size;
+        }
+        Ok(())
+    }
+
+    /// Adds a script for `EVAL`, and evicts the oldest such ones.
+    pub(super) fn add(&mut self, hash: Hash, text: &[u8]) {
+        if self.texts.contains_key(&hash) {
+            return;
+        }
+        self.evaluated_bytes += ENTRY + text.len();
+        while (self.evaluated.len() >= EVALUATED || self.evaluated_bytes > MAX_EVALUATED_BYTES)
+            && let Some(oldest) = self.evaluated.pop_front()
+        {
+            self.evaluated_bytes -= self.texts.remove(&oldest).map_or(0, |(text, _)| ENTRY + text.len());
+        }
+        self.texts.insert(hash, (text.into(), false));
+        self.evaluated.push_back(hash);
+    }
+
+    pub(super) fn find(&self, hash: &[u8]) -> Option<(Hash, &[u8])> {
+        let mut key: Hash = hash.try_into().ok()?;
+        key.make_ascii_lowercase();
+        self.texts.get(&key).map(|(text, _)| (key, &text[..]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_has_a_limit_in_bytes() {
+        let (mut cache, text) = (Cache::default(), vec![b' '; 5 << 20]);
+        let hash = |number: u8| [b'a' + number; 40];
+        (0..5).for_each(|number| cache.add(hash(number), &text));
+        assert_eq!(
+            (0..5).filter(|number| cache.find(&hash(*number)).is_some()).collect::<Vec<_>>(),
+            [2, 3, 4]
+        );
+        let loaded = (4..20).take_while(|number| cache.load(hash(*number), &text).is_ok()).count();
+        assert_eq!(loaded, 12);
+        assert!(cache.load(hash(4), &text).is_ok(), "a script that is loaded needs no room");
+        (20..25).for_each(|number| cache.add(hash(number), &text));
+        assert!(cache.find(&hash(4)).is_some() && cache.find(&hash(3)).is_none());
+        assert_eq!(cache.texts.len(), 12 + 3);
+    }
+}

@@ -1,0 +1,327 @@
+//! The functions of `redis` that need the store, and the budgets for the commands that a script calls.
+
+use std::time::Duration;
+
+use quipu_lua::{Call, Error, Host, Value, general};
+use smallvec::SmallVec;
+
+use super::flags::Flags;
+use super::library::{Function, NOT_LOADING, plain};
+use super::registry::Registry;
+use super::replies::LuaReply;
+use super::{Caller, Gauges};
+use crate::{Command, Output, RESERVED};
+
+const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
+const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
+const ALWAYS_REPLICATED: &str =
+    "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
+
+/// The work of a command, as the number of bytes that are written in the same time.
+const COMMAND: usize = 3200;
+
+/// The work for a word of a command, and for one that is a fraction, in the same unit.
+const WORD: usize = 64;
+const FRACTION: usize = 1024;
+
+/// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
+const MAX_SLICE: Duration = Duration::from_millis(20);
+
+/// Most memory that the commands of a script may add, as a multiple of the memory that it may use itself.
+const MAX_GROWTH: usize = 4;
+
+/// Most bytes of a message of `redis.log`, as in Redis, and of all messages that the host has not taken yet.
+const MAX_MESSAGE: usize = 1024;
+const MAX_LOG_BYTES: usize = 1 << 20;
+
+/// The value of `redis.REPL_ALL`.
+pub(super) const REPL_ALL: u8 = 3;
+
+/// The state of a script between two of its parts.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+pub(super) struct State {
+    pub(super) flags: Flags,
+    is_read_only: bool,
+    /// True if the script has asked for the types of RESP3.
+    pub(super) is_third: bool,
+    pub(super) has_written: bool,
+    /// True if the script has asked that its writes be left out of the log or of replication.
+    hides_writes: bool,
+    /// The bytes that its commands have added to the memory, or published.
+    growth: usize,
+    /// The functions of the library that runs, if one does.
+    pub(super) registry: Option<Registry>,
+}
+
+impl State {
+    pub(super) fn new(flags: Flags, is_read_only: bool) -> Self {
+        Self { flags, is_read_only: is_read_only || flags.is_reader(), ..Self::default() }
+    }
+}
+
+/// The messages of `redis.log` that the host has not taken yet.
+#[derive(Debug, Default)]
+pub struct ScriptLog {
+    /// The messages with their levels, from 0 for `LOG_DEBUG` to 3 for `LOG_WARNING`.
+    pub messages: Vec<(u8, String)>,
+    /// The number of messages for which there was no room.
+    pub dropped: u64,
+    bytes: usize,
+}
+
+/// The host of one part of a script.
+pub(super) struct Context<'a> {
+    caller: &'a mut dyn Caller,
+    state: &'a mut State,
+    gauges: Option<Gauges>,
+    /// The time at which this part began.
+    begin: Duration,
+    is_overdue: bool,
+}
+
+impl Host for Context<'_> {
+    fn call(&mut self, function: u8, call: &mut Call<'_>) -> Result<(), Error> {
+        let function = Function::ALL[usize::from(function)];
+        match (function, &mut self.state.registry) {
+            (Function::Call, _) => return self.call_command(call, true),
+            (Function::Pcall, _) => return self.call_command(call, false),
+            (Function::SetResp, _) => return self.set_resp(call),
+            (Function::SetRepl, _) => return self.set_repl(call),
+            (Function::CheckAcl, _) => return self.check_acl(call),
+            (Function::Log, _) => return self.log(call),
+            (_, None) => return Err(plain(call, NOT_LOADING)),
+            (Function::Register, Some(registry)) => return registry.register(call),
+            (Function::Open, Some(registry)) => registry.open(call),
+            (Function::Close, Some(registry)) => registry.close(),
+        }
+        Ok(())
+    }
+
+    fn wants_pause(&self) -> bool {
+        self.is_overdue
+    }
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(caller: &'a mut dyn Caller, state: &'a mut State, begin: Duration) -> Self {
+        Self { gauges: caller.gauges(), caller, state, begin, is_overdue: false }
+    }
+
+    /// Runs `redis.call`, which raises errors, or `redis.pcall`.
+    fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
+        let mut reply = LuaReply::new(call.maker(), self.state.is_third);
+        match words(call) {
+            Ok(words) => {
+                let words: SmallVec<[&[u8]; 8]> = words.iter().map(bytes).collect();
+                self.execute(&words, call.maker().limit(), &mut reply)?;
+            }
+            Err(problem) => reply.error(problem),
+        }
+        if self.gauges.is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE) {
+            self.is_overdue = true;
+            call.interrupt();
+        }
+        let is_error = reply.is_error;
+        let value = reply.take().ok_or_else(Error::out_of_memory)?;
+        if is_error && raises {
+            return Err(Error::new(value));
+        }
+        call.give(value);
+        Ok(())
+    }
+
+    /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
+    fn execute(&mut self, words: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
+        let command = Command::find(words[0]);
+        let publishes = command.is_none() && words[0].eq_ignore_ascii_case(b"publish");
+        let most = self
+            .caller
+            .store()
+            .scripts
+            .max_memory
+            .unwrap_or(usize::MAX)
+            .clamp(memory, memory.saturating_mul(MAX_GROWTH));
+        if self.state.growth > most && (publishes || command.is_some_and(|command| command.writes)) {
+            return Err(Error::end("the script writes too much and was stopped"));
+        }
+        let Some(command) = command else {
+            if publishes {
+                self.state.growth += words.iter().map(|word| WORD + word.len()).sum::<usize>();
+            }
+            self.execute_other(words, out);
+            return Ok(());
+        };
+        if let Some(problem) = self.refusal(command, words) {
+            out.error(&problem);
+        } else if command.writes {
+            self.state.has_written = true;
+            let before = self.memory();
+            self.caller.call(command, words, out);
+            self.state.growth = (self.state.growth + self.memory()).saturating_sub(before);
+        } else {
+            self.caller.call(command, words, out);
+        }
+        Ok(())
+    }
+
+    /// Returns the memory of the process, or that of the pending changes if the host cannot measure it.
+    fn memory(&mut self) -> usize {
+        let allocated = self.gauges.and_then(|gauges| gauges.allocated);
+        allocated.map_or_else(
+            || self.caller.store().unsent_memory(),
+            |allocated| usize::try_from(allocated()).unwrap_or(0),
+        )
+    }
+
+    fn refusal(&self, command: &Command, words: &[&[u8]]) -> Option<String> {
+        let problem = if command.is_script() {
+            NO_SCRIPT
+        } else if !command.takes(words.len()) {
+            WRONG_NUMBER
+        } else if command.keys_in(&words[1..]).any(|at| words[at + 1].starts_with(RESERVED)) {
+            "ERR this key is reserved for the server"
+        } else if command.reads_streams() && command.waits(&words[1..]) {
+            let name = String::from_utf8_lossy(words[0]);
+            return Some(format!("ERR {name} command is not allowed with BLOCK option from scripts"));
+        } else if command.writes && self.state.is_read_only {
+            "ERR Write commands are not allowed from read-only scripts."
+        } else if command.writes && self.state.hides_writes {
+            ALWAYS_REPLICATED
+        } else {
+            return None;
+        };
+        Some(problem.to_owned())
+    }
+
+    fn execute_other(&mut self, words: &[&[u8]], out: &mut dyn Output) {
+        let name = words[0].to_ascii_lowercase();
+        if !matches!(&*name, b"time" | b"ping" | b"echo" | b"select") {
+            if !self.caller.call_other(words, out) {
+                out.error("ERR Unknown Redis command called from script");
+            }
+            return;
+        }
+        if let Err(problem) = self.caller.admit(words) {
+            return out.error(&problem);
+        }
+        match (&*name, words) {
+            (b"time", [_]) => {
+                let now = self.caller.store().now();
+                out.array(2);
+                out.bulk((now / 1000).to_string().as_bytes());
+                out.bulk((now % 1000 * 1000).to_string().as_bytes());
+            }
+            (b"ping", [_]) => out.status("PONG"),
+            (b"ping" | b"echo", [_, text]) => out.bulk(text),
+            (b"select", [_, database]) if *database == self.caller.database().to_string().as_bytes() => {
+                out.status("OK")
+            }
+            (b"select", [_, _]) => {
+                out.error("ERR a script cannot select another database than that of its client")
+            }
+            _ => out.error(WRONG_NUMBER),
+        }
+    }
+
+    fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
+        if call.len() != 1 {
+            return Err(plain(call, "ERR redis.setresp() requires one argument."));
+        }
+        let version = integer(call.get(0));
+        if !(2..=3).contains(&version) {
+            return Err(plain(call, "ERR RESP version must be 2 or 3."));
+        }
+        self.state.is_third = version == 3;
+        Ok(())
+    }
+
+    fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
+        if call.len() != 1 {
+            return Err(plain(call, "ERR redis.set_repl() requires one argument."));
+        }
+        let targets = integer(call.get(0));
+        if !(0..=REPL_ALL.into()).contains(&targets) {
+            let text = "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
+            return Err(plain(call, text));
+        }
+        self.state.hides_writes = targets != i64::from(REPL_ALL);
+        Ok(())
+    }
+
+    fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
+        let words = words(call).map_err(|problem| plain(call, problem))?;
+        let words: SmallVec<[&[u8]; 8]> = words.iter().map(bytes).collect();
+        let unknown = || plain(call, "ERR Invalid command passed to redis.acl_check_cmd()");
+        let is_allowed = self.caller.allows(&words).ok_or_else(unknown)?;
+        call.give(is_allowed);
+        Ok(())
+    }
+
+    fn log(&mut self, call: &Call<'_>) -> Result<(), Error> {
+        if call.len() < 2 {
+            return Err(plain(call, "ERR redis.log() requires two arguments or more."));
+        }
+        if call.get(0).to_number().is_none() {
+            return Err(plain(call, "ERR First argument must be a number (log level)."));
+        }
+        let level = u8::try_from(integer(call.get(0))).ok().filter(|level| *level < 4);
+        let level = level.ok_or_else(|| plain(call, "ERR Invalid debug level."))?;
+        let mut text = Vec::new();
+        for part in (1..call.len()).take(MAX_MESSAGE).filter_map(|index| call.get(index).to_bytes()) {
+            text.extend((!text.is_empty()).then_some(b' '));
+            text.extend(part.iter().take(MAX_MESSAGE.saturating_sub(text.len())));
+            if text.len() >= MAX_MESSAGE {
+                break;
+            }
+        }
+        call.spend(COMMAND + 16 * text.len());
+        // A line break would let a script forge other messages.
+        let text = String::from_utf8_lossy(&text).replace(char::is_control, " ");
+        let log = &mut self.caller.store().scripts.log;
+        if log.bytes > MAX_LOG_BYTES {
+            log.dropped += 1;
+        } else {
+            log.bytes += WORD + text.len();
+            log.messages.push((level, text));
+        }
+        Ok(())
+    }
+}
+
+/// Returns a value as an integer, or 0.
+fn integer(value: &Value) -> i64 {
+    value.to_number().map_or(0, quipu_lua::to_integer)
+}
+
+/// Returns the arguments as texts, and counts the work of a command with them.
+fn words(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
+    call.spend(COMMAND + WORD * call.len());
+    if call.is_empty() {
+        return Err("ERR Please specify at least one argument for this redis lib call");
+    }
+    let word = |index| match call.get(index) {
+        Value::Text(text) => Ok(Value::Text(text.clone())),
+        Value::Number(number) => {
+            call.spend(if number.fract() == 0.0 { 0 } else { FRACTION });
+            // Fewer digits would lose a part of the number.
+            Ok(call.maker().text(general(*number, 17, false).as_bytes()))
+        }
+        _ => Err("ERR Lua redis lib command arguments must be strings or integers"),
+    };
+    let words: SmallVec<[Value; 8]> = (0..call.len()).map(word).collect::<Result<_, _>>()?;
+    // A text counts once for the script's memory, however often it is passed.
+    let size = words.iter().fold(0_usize, |size, word| size.saturating_add(bytes(word).len()));
+    if size > call.maker().limit() {
+        return Err("ERR the arguments of this command are larger than the memory limit of scripts");
+    }
+    call.spend(size);
+    Ok(words)
+}
+
+fn bytes(word: &Value) -> &[u8] {
+    match word {
+        Value::Text(text) => text.bytes(),
+        _ => &[],
+    }
+}
