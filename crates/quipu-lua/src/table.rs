@@ -289,7 +289,7 @@ impl TableBody {
     /// Calls a function for everything that the table holds.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&Value)) {
         let parts = self.parts.borrow();
-        self.meter.count((parts.list.len() + parts.entries.len()) / 2);
+        self.meter.count(parts.list.len() / 2 + parts.entries.len());
         parts.list.iter().for_each(&mut visit);
         for (key, value) in &parts.entries {
             visit(key);

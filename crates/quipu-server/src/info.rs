@@ -166,6 +166,8 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
             ("lazyfree_pending_objects", server.is_freeing().into()),
         ],
     )?;
+    let (scripts, bytes) = server.site.store.cached_scripts();
+    write!(text, "number_of_cached_scripts:{scripts}\r\nused_memory_scripts:{bytes}\r\n")?;
     let policy = server.site.store.policy().0;
     write!(text, "maxmemory_policy:{policy}\r\nmem_fragmentation_ratio:{:.2}\r\n", memory.fragmentation())
 }

@@ -252,6 +252,10 @@ impl Session {
         if server.site.is_guest() && self.forward(server, command, words) {
             return;
         }
+        if !self.transaction.is_running() {
+            // Memory is not measured while the script runs, and may have become free since the latest look.
+            server.has_new_room();
+        }
         let mut script = match server.site.store.begin_script(command, &words[1..]) {
             Ok(script) => script,
             Err(problem) => return self.out.error(&problem),

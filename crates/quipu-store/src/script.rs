@@ -40,7 +40,7 @@ const SLICE: u64 = 1_000_000;
 const WITHOUT_PAUSE: u64 = 50 * SLICE;
 
 /// Most time of a script, and of one that runs without a pause. Only slow commands let a script reach these before its steps end.
-const MAX_TIME: Duration = Duration::from_secs(60);
+const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 
 /// The first format whose recorded replies have booleans, big numbers and verbatim strings.
@@ -223,6 +223,11 @@ impl Store {
     /// Returns the text of a script.
     pub fn script_text(&self, hash: &[u8]) -> Option<&[u8]> {
         self.scripts.cache.find(hash).map(|(_, text)| text)
+    }
+
+    /// Returns the number of known scripts, and their bytes.
+    pub fn cached_scripts(&self) -> (usize, usize) {
+        self.scripts.cache.size()
     }
 
     /// Forgets all scripts.

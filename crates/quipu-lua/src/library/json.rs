@@ -262,7 +262,7 @@ impl Writer {
                 12 => self.bytes.extend(b"\\f"),
                 b'\r' => self.bytes.extend(b"\\r"),
                 0..=31 | 127 => {
-                    self.bytes.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 15)])
+                    self.bytes.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 15)]);
                 }
                 _ => self.bytes.push(*byte),
             }

@@ -42,7 +42,7 @@ pub(super) fn debug(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) 
     match arguments[0] {
         mode if is(mode, "no") => session.out.status("OK"),
         mode if is(mode, "yes") || is(mode, "sync") => {
-            session.out.error("ERR this server has no Lua debugger")
+            session.out.error("ERR this server has no Lua debugger");
         }
         _ => session.out.error("ERR Use SCRIPT DEBUG YES/SYNC/NO"),
     }

@@ -62,6 +62,11 @@ impl Cache {
         self.evaluated.push_back(hash);
     }
 
+    /// Returns the number of scripts, and their bytes.
+    pub(super) fn size(&self) -> (usize, usize) {
+        (self.texts.len(), self.evaluated_bytes + self.loaded_bytes)
+    }
+
     pub(super) fn find(&self, hash: &[u8]) -> Option<(Hash, &[u8])> {
         let mut key: Hash = hash.try_into().ok()?;
         key.make_ascii_lowercase();

@@ -215,10 +215,10 @@ impl<'a> Context<'a> {
             (b"ping", [_]) => out.status("PONG"),
             (b"ping" | b"echo", [_, text]) => out.bulk(text),
             (b"select", [_, database]) if *database == self.caller.database().to_string().as_bytes() => {
-                out.status("OK")
+                out.status("OK");
             }
             (b"select", [_, _]) => {
-                out.error("ERR a script cannot select another database than that of its client")
+                out.error("ERR a script cannot select another database than that of its client");
             }
             _ => out.error(WRONG_NUMBER),
         }

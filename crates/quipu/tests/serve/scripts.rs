@@ -101,6 +101,8 @@ fn the_flags_of_a_script_have_their_effect() {
         (&flagged("allow-oom", "return redis.call('set', 'k', 1)"), "+OK"),
     ]);
     assert!(client.call(&eval("return redis.call('set', 'k', 1)")).starts_with("-OOM"));
+    client.expect(&[("CONFIG SET maxmemory 0", "+OK"), (&flagged("", "return 1"), ":1")]);
+    assert!(client.call("INFO memory").contains("number_of_cached_scripts:5"));
     let cluster = Site::start("tokyo", "--ranges 2");
     cluster
         .client()
