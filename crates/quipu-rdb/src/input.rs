@@ -231,7 +231,8 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Reads a command, as it is in an append-only file and on a replica's connection. Returns `None` at the end of the source.
+    /// Reads a command, as it is in an append-only file and on a replica's connection. It has at least one word. Returns `None` at
+    /// the end of the source.
     pub fn command(&mut self) -> Result<Option<Texts>, Error> {
         let count = loop {
             match self.line()? {
@@ -242,7 +243,9 @@ impl<R: Read> Input<R> {
                 Some(_) => return self.damaged("there is no command"),
             }
         };
-        let Some(count) = count else { return self.damaged("a command without its number of arguments") };
+        let Some(count) = count.filter(|count| *count > 0) else {
+            return self.damaged("a command without its number of arguments");
+        };
         let mut words = Texts::default();
         for _ in 0..count {
             let length = match self.next_line()? {
@@ -268,6 +271,15 @@ fn parse(number: &[u8]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_damaged_command_is_an_error() {
+        for bytes in
+            ["*0\r\n", "*-1\r\n", "*\r\n", "*1\r\n$-1\r\n", "*1\r\n:1\r\n", "*1\r\n$1\r\nabc\r\n", "\0\n"]
+        {
+            assert!(matches!(Input::new(bytes.as_bytes()).command(), Err(Error::Damaged(..))), "{bytes:?}");
+        }
+    }
 
     #[test]
     fn lines_that_were_read_take_no_memory() {

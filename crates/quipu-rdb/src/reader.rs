@@ -45,6 +45,7 @@ pub enum Item {
 
 /// A value, or a piece of a large collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub struct Piece {
     /// The number of the database.
     pub database: u64,
@@ -56,6 +57,8 @@ pub struct Piece {
     pub content: Vec<u8>,
     /// True if the fields of the hash have deadlines of their own.
     pub has_field_deadlines: bool,
+    /// True if the stream has IDs with which it deduplicates `XADD`.
+    pub has_producers: bool,
     /// True if the value has had earlier pieces.
     pub continues: bool,
     /// True if the value has more pieces.
@@ -85,6 +88,7 @@ pub struct Reader<R> {
     input: Input<R>,
     version: u32,
     precedes_commands: bool,
+    stream_database: u64,
     next: Piece,
     open: Option<Open>,
 }
@@ -98,7 +102,14 @@ impl<R: Read> Reader<R> {
         let version = head.strip_prefix(b"REDIS").or_else(|| head.strip_prefix(b"VALKEY"));
         let version = version.and_then(|version| std::str::from_utf8(version).ok()?.parse().ok());
         let Some(version) = version else { return Err(Error::Damaged(0, "this is not an RDB file")) };
-        Ok(Self { input, version, precedes_commands: false, next: Piece::default(), open: None })
+        Ok(Self {
+            input,
+            version,
+            precedes_commands: false,
+            stream_database: 0,
+            next: Piece::default(),
+            open: None,
+        })
     }
 
     /// Returns the version of the format.
@@ -109,6 +120,11 @@ impl<R: Read> Reader<R> {
     /// Returns true if the file is the beginning of an append-only file. It is known with the first item.
     pub const fn precedes_commands(&self) -> bool {
         self.precedes_commands
+    }
+
+    /// Returns the database in which the replication stream after the file begins.
+    pub const fn stream_database(&self) -> u64 {
+        self.stream_database
     }
 
     /// Returns the input, from which the rest can be read.
@@ -142,6 +158,10 @@ impl<R: Read> Reader<R> {
                     let (name, value) = (self.input.text()?, self.input.text()?);
                     self.precedes_commands |=
                         (name == b"aof-preamble" || name == b"aof-base") && value == b"1";
+                    if name == b"repl-stream-db" {
+                        // -1 means that a `SELECT` follows.
+                        self.stream_database = String::from_utf8_lossy(&value).parse().unwrap_or(0);
+                    }
                 }
                 [code::FREQUENCY] => self.skip(&[Bytes(1)])?,
                 [code::IDLE] => self.skip(&[Number])?,
@@ -173,7 +193,7 @@ impl<R: Read> Reader<R> {
     fn read_value(&mut self, kind: u8) -> Result<Item, Error> {
         let place = self.input.place() - 1;
         self.next.key = self.input.text()?;
-        self.next.continues = false;
+        (self.next.continues, self.next.has_producers) = (false, false);
         self.input.begin();
         let (head, element): (_, &'static [Part]) = match kind {
             mark::LIST | mark::SET | mark::LIST_OF_ZIPLISTS => (0, &[Text]),
@@ -284,6 +304,7 @@ impl<R: Read> Reader<R> {
         if kind >= mark::STREAM_4 {
             self.skip(&[Number, Number])?;
             for _ in 0..self.input.number()? {
+                self.next.has_producers = true;
                 self.skip(&[Text])?;
                 self.skip_all(&[Text, Number, Number])?;
             }
