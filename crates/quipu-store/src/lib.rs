@@ -53,6 +53,7 @@
 //!   names of keys in other databases than 0.
 //! - `deadlines.rs`: the deadlines of a key, and which of them count. `expired.rs`: values that a deadline hides while newer
 //!   ones are shown. `store/expiry.rs`: setting deadlines, and removing what they hide.
+//! - `commands/replay.rs`, `store/replay.rs`: the commands of a Redis that is followed or imported.
 //! - `store/stock.rs`: stocks that are never oversold.
 //! - `store/eviction.rs`: removing keys when memory is full. `keyspace/uses.rs`: when they were last used.
 //! - `store/homes.rs`: the sites at which some commands run for all, and their results.
@@ -102,6 +103,7 @@ mod types;
 mod value;
 
 pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_number};
+pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
 pub use copy::Cursor;
 pub use databases::DATABASES;
 pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of};

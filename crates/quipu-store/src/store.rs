@@ -9,6 +9,7 @@ mod ids;
 mod lists;
 mod loss;
 mod patch;
+mod replay;
 mod save;
 mod scores;
 mod sets;
@@ -42,6 +43,7 @@ use expiry::Examined;
 pub(crate) use flush::Recent;
 pub(crate) use homes::{Decisions, REMOVALS};
 pub use homes::{Forced, Home};
+pub(crate) use replay::real_deadline;
 use sums::borrowed;
 pub use watched::Stale;
 pub(crate) use watched::{Watched, note_watched};
@@ -99,6 +101,7 @@ pub struct Store {
     folders: stock::Folders,
     eviction: Eviction,
     save: Option<Box<save::Save>>,
+    pub(crate) replay: replay::Replay,
 }
 
 /// The result of receiving a frame.
@@ -148,6 +151,7 @@ impl Store {
             folders: stock::Folders::new(me.incarnation),
             eviction: Eviction::default(),
             save: None,
+            replay: replay::Replay::default(),
         }
     }
 
@@ -273,6 +277,7 @@ impl Store {
                 self.flush_seen(life, number, seen);
             } else if !is_done {
                 self.before_change(change.key());
+                self.track_change(change);
                 let author = Author { dot: Dot::new(life, number), seen };
                 self.keys.apply(change, &author, &self.lives, self.me, &mut self.leftovers);
                 if change.key() == RESERVED {
@@ -290,6 +295,7 @@ impl Store {
             self.keys.find_cells(batch.iter().map(|step| [step.key, &[]]));
             for (index, step) in batch.iter().enumerate() {
                 self.before_change(step.key);
+                self.track_increment(step.key, || Number::from(step.total).minus(&step.before.into()));
                 self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(life, number), seen };
                 self.keys.apply_step(&step, &author, &self.lives, self.me, &mut self.leftovers);
@@ -378,6 +384,7 @@ impl Store {
 
     fn make(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
+        self.track_change(change);
         for (cell, before) in self.keys.take_pending_at(self.me, change.key()) {
             self.number_steps(cell, &before);
         }
@@ -412,6 +419,7 @@ impl Store {
     /// Adds to a counter; the caller has checked that the sum fits.
     pub(crate) fn step(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
+        self.track_increment(key, || by.clone());
         self.keys.step(self.me, key, by, (&self.lives, self.format));
         note_watched(&mut self.watched, key);
     }
@@ -421,6 +429,7 @@ impl Store {
     pub(crate) fn quick_step(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
         let sum = self.keys.quick_step(self.me, key, by)?;
+        self.track_increment(key, || by.into());
         if !self.watched.is_empty() {
             note_watched(&mut self.watched, key);
         }

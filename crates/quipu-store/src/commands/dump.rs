@@ -131,37 +131,49 @@ fn put_texts(bytes: &mut Vec<u8>, texts: &[impl AsRef<[u8]>]) {
     }
 }
 
-/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. Accesses are not tracked, so the last two
-/// have no effect. Deadlines of single fields are left out.
+/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
+/// an LFU policy and `IDLETIME` otherwise. Deadlines of single fields are left out.
 pub(super) fn restore(
     store: &mut Store,
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
     let [key, span, payload, options @ ..] = arguments else { return Err(Failure::SYNTAX) };
-    let (replaces, is_absolute) = options_in(options)?;
+    let Options { replaces, is_absolute, idle, frequency } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);
     }
     let span =
         u64::try_from(integer(span)?).map_err(|_| Failure::new("ERR Invalid TTL value, must be >= 0"))?;
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
-    let value = Value::read(content, version, store.now).ok_or(MALFORMED)?;
+    // The source of a replay removes expired fields itself.
+    let now = if store.replay.is_running { 0 } else { store.now };
+    let value = Value::read(content, version, now).ok_or(MALFORMED)?;
     store.check_value(&value)?;
     empty(store, key);
     let deadline = if is_absolute { span } else { store.now.saturating_add(span) };
+    let deadline = store.held(deadline.min(i64::MAX.cast_unsigned()));
     if span == 0 || deadline > store.now {
         store.write_value(key, &value);
         if span > 0 {
             store.set_deadline(key, deadline);
         }
+        store.keys.restore_uses(key, idle, frequency);
     }
     out.status("OK");
     Ok(())
 }
 
-/// Returns whether the options contain `REPLACE` and `ABSTTL`.
-fn options_in(options: &[&[u8]]) -> Result<(bool, bool), Failure> {
+/// The options of `RESTORE`.
+struct Options {
+    replaces: bool,
+    is_absolute: bool,
+    /// The time since the last use, in seconds.
+    idle: Option<u64>,
+    frequency: Option<u8>,
+}
+
+fn options_in(options: &[&[u8]]) -> Result<Options, Failure> {
     let (mut replaces, mut is_absolute) = (false, false);
     let (mut idle, mut frequency) = (None, None);
     let mut rest = options.iter();
@@ -170,21 +182,18 @@ fn options_in(options: &[&[u8]]) -> Result<(bool, bool), Failure> {
             () if is(option, "replace") => replaces = true,
             () if is(option, "absttl") => is_absolute = true,
             () if is(option, "idletime") && frequency.is_none() => {
-                idle = Some(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
-                if idle < Some(0) {
-                    return Err(Failure::new("ERR Invalid IDLETIME value, must be >= 0"));
-                }
+                let seconds = u64::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
+                idle = Some(seconds.map_err(|_| Failure::new("ERR Invalid IDLETIME value, must be >= 0"))?);
             }
             () if is(option, "freq") && idle.is_none() => {
-                frequency = Some(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
-                if !(Some(0)..=Some(255)).contains(&frequency) {
-                    return Err(Failure::new("ERR Invalid FREQ value, must be >= 0 and <= 255"));
-                }
+                let count = u8::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
+                frequency =
+                    Some(count.map_err(|_| Failure::new("ERR Invalid FREQ value, must be >= 0 and <= 255"))?);
             }
             () => return Err(Failure::SYNTAX),
         }
     }
-    Ok((replaces, is_absolute))
+    Ok(Options { replaces, is_absolute, idle, frequency })
 }
 
 #[cfg(test)]
@@ -294,6 +303,23 @@ mod tests {
             restore(&[b"5", b"REPLACE", b"ABSTTL"]),
             (Reply::Status("OK".into()), Reply::Null, Reply::Integer(-2))
         );
+    }
+
+    #[test]
+    fn a_key_is_restored_with_its_idle_time_or_frequency() {
+        for (policy, option, read) in [
+            ("noeviction", "IDLETIME", "OBJECT IDLETIME b"),
+            ("allkeys-lru", "IDLETIME", "OBJECT IDLETIME b"),
+            ("allkeys-lfu", "FREQ", "OBJECT FREQ b"),
+        ] {
+            let mut store = store("paris", 1);
+            store.set_time(1_000_000);
+            store.set_policy(policy.parse().unwrap(), 5);
+            say(&mut store, "SET a 1");
+            let payload = payload(&mut store, "a");
+            call(&mut store, &[b"RESTORE", b"b", b"0", &payload, option.as_bytes(), b"200"]);
+            assert_eq!(say(&mut store, read), Reply::Integer(200), "{policy}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 use super::{Arguments, Failure, integer, is};
 use crate::deadlines::NEVER;
+use crate::store::real_deadline;
 use crate::{Output, Store};
 
 /// The form of a time argument: its unit, and whether it counts from now or from 1970.
@@ -120,7 +121,7 @@ fn set_deadline(
         out.integer(0);
         return Ok(());
     };
-    let allowed = conditions.allow(current, deadline);
+    let allowed = conditions.allow(real_deadline(current), deadline);
     if allowed {
         store.expire_at(key, deadline);
     }
@@ -136,6 +137,7 @@ impl Store {
 
     /// Sets a deadline. If the deadline has passed, the key is removed at once.
     pub(super) fn expire_at(&mut self, key: &[u8], deadline: u64) {
+        let deadline = self.held(deadline);
         if deadline <= self.now() {
             self.clear(key);
         } else {
@@ -194,7 +196,7 @@ fn tell(store: &Store, arguments: Arguments<'_>, unit: Unit, out: &mut dyn Outpu
         Some(NEVER) => -1,
         Some(deadline) => {
             let from = if unit.from_now { store.now() } else { 0 };
-            let millis = i64::try_from(deadline - from).unwrap_or(i64::MAX);
+            let millis = i64::try_from(real_deadline(deadline).saturating_sub(from)).unwrap_or(i64::MAX);
             let half = if unit.from_now { unit.millis / 2 } else { 0 };
             millis.saturating_add(half) / unit.millis
         }

@@ -7,6 +7,7 @@ use super::sets::integer_of;
 use super::{Arguments, Failure, glob, integer, is};
 use crate::content::Content;
 use crate::deadlines::NEVER;
+use crate::store::real_deadline;
 use crate::table::{Cells, Table};
 use crate::types::{AnyPart, ENTRIES, ENTRY, Kind, Typed};
 use crate::{Output, Store};
@@ -297,7 +298,7 @@ impl Plain {
             Value::Other(part) => part.write_to(store, key),
         }
         if self.deadline != NEVER {
-            store.set_deadline(key, self.deadline);
+            store.expire_at(key, real_deadline(self.deadline));
         }
     }
 }

@@ -19,6 +19,7 @@ mod once;
 mod positions;
 mod random;
 mod ranges;
+mod replay;
 mod scores;
 mod scripts;
 mod sets;
@@ -38,6 +39,7 @@ use std::borrow::Cow;
 pub use blocking::Wanted;
 pub(crate) use failure::Failure;
 pub use glob::fits;
+pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
 pub use usage::wrong_number;
 
 use crate::content::Content;

@@ -214,7 +214,7 @@ fn set_for(
 ) -> Result<(), Failure> {
     let deadline = positive(arguments[1], unit, store.now(), command)?;
     store.set(arguments[0], arguments[2]);
-    store.set_deadline(arguments[0], deadline);
+    store.expire_at(arguments[0], deadline);
     out.status("OK");
     Ok(())
 }

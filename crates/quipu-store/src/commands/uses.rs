@@ -26,6 +26,10 @@ impl Store {
     /// Notes that a command has used its keys.
     #[cold]
     fn note_uses(&mut self, command: &Command, arguments: &[&[u8]]) {
+        if command.name == "restore" {
+            // It sets the time or the number of uses itself.
+            return;
+        }
         // Other sites receive the change that a command has made.
         let note = if command.writes { Keyspace::note_use } else { Keyspace::note_read };
         if command.keys == (1, 1, 1) {

@@ -11,6 +11,9 @@ const BLOCK: usize = 4096;
 /// The unit of times, in milliseconds.
 const UNIT: u64 = 100;
 
+/// The stamp of the time at which the measure was chosen. Lower ones are for restored keys, which can have been idle for two years.
+const BEGIN: u32 = 600 * (1 << 20) + 1;
+
 /// Other sites hear of a key once in this time, however often it is read.
 const MINUTE: u64 = 60_000;
 
@@ -83,6 +86,11 @@ impl Uses {
         self.blocks.get(cell / BLOCK).and_then(|block| block.get(cell % BLOCK)).copied().unwrap_or(0)
     }
 
+    /// Returns the stamp of a key's last use. A key without one counts as used just before the measure was chosen.
+    fn time(&self, cell: u32) -> u32 {
+        Some(self.stamp(cell)).filter(|stamp| *stamp != 0).unwrap_or(BEGIN - 1)
+    }
+
     fn set(&mut self, cell: u32, stamp: u32) {
         let (at, cell) = (cell as usize / BLOCK, cell as usize % BLOCK);
         if at >= self.blocks.len() {
@@ -103,7 +111,7 @@ impl Uses {
     fn note(&mut self, cell: u32, now: u64) {
         let stamp = match self.measure {
             Measure::Nothing => return,
-            Measure::Time => self.age(now, UNIT).saturating_add(1),
+            Measure::Time => self.age(now, UNIT).saturating_add(BEGIN),
             Measure::Count => {
                 let count = self.count(cell, now);
                 let slowness = u32::from(count.saturating_sub(NEW)) * self.factor + 1;
@@ -167,6 +175,21 @@ impl Keyspace {
         }
     }
 
+    /// Gives a restored key its idle time in seconds, or its count. Times are noted from the first such key on.
+    pub(crate) fn restore_uses(&mut self, key: &[u8], idle: Option<u64>, count: Option<u8>) {
+        let Some(cell) = self.find(key) else { return };
+        match (self.counts_uses(), idle, count) {
+            (true, _, Some(count)) => self.uses.set(cell, self.uses.counted(count, self.now)),
+            (false, Some(idle), _) => {
+                self.measure_uses(Measure::Time);
+                let idle = u32::try_from(idle.saturating_mul(1000 / UNIT)).unwrap_or(u32::MAX);
+                let now = self.uses.age(self.now, UNIT).saturating_add(BEGIN);
+                self.uses.set(cell, now.saturating_sub(idle).max(1));
+            }
+            _ => self.uses.note(cell, self.now),
+        }
+    }
+
     /// Notes that a key was read, which other sites do not know otherwise.
     pub(crate) fn note_read(&mut self, key: &[u8]) {
         let Some(cell) = self.find(key) else { return };
@@ -199,19 +222,15 @@ impl Keyspace {
     pub(crate) fn rank(&self, cell: u32) -> u32 {
         match self.uses.measure {
             Measure::Count => self.uses.count(cell, self.now).into(),
-            _ => self.uses.stamp(cell),
+            _ => self.uses.time(cell),
         }
     }
 
     /// Returns the milliseconds since a key was last used, or since the time began to count.
     pub(crate) fn idle(&self, key: &[u8]) -> u64 {
-        let stamp = self.find(key).map_or(0, |cell| self.uses.stamp(cell));
-        let age = self.uses.age(self.now, UNIT);
-        if self.uses.measure == Measure::Time {
-            u64::from(age.saturating_sub(stamp.saturating_sub(1))) * UNIT
-        } else {
-            0
-        }
+        let stamp = self.find(key).map_or(BEGIN, |cell| self.uses.time(cell));
+        let now = self.uses.age(self.now, UNIT).saturating_add(BEGIN);
+        if self.uses.measure == Measure::Time { u64::from(now.saturating_sub(stamp)) * UNIT } else { 0 }
     }
 
     /// Returns the count of a key's uses.

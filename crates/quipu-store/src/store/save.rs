@@ -122,7 +122,7 @@ impl Store {
             put_database(&mut save.bytes, database as u64);
         }
         if deadline != NEVER {
-            put_deadline(&mut save.bytes, deadline);
+            put_deadline(&mut save.bytes, super::real_deadline(deadline));
         }
         self.dump_to(&mut save.bytes, content, Some(key_at(name)));
     }

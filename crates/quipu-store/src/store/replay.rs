@@ -1,0 +1,222 @@
+//! The state of a store while it replays the commands of a Redis, the *source*.
+//!
+//! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A replayed deadline is
+//! therefore *held*. It is stored with its highest bit set, so that every site sees a deadline that never comes. The site that
+//! has held a deadline releases it when it no longer replays, which includes its next start.
+//!
+//! The source never sees what Quipu's clients change. The store notes those changes that a replayed command would undo.
+
+use std::collections::BTreeMap;
+
+use super::Store;
+use crate::change::Change;
+use crate::commands::RESERVED;
+use crate::content::Content;
+use crate::deadlines::NEVER;
+use crate::number::Number;
+use crate::types::Kind;
+
+/// The bit of a held deadline. Commands accept only deadlines below it.
+const HELD: u64 = 1 << 63;
+
+/// Maximum memory for the notes on clients' changes, in bytes.
+const MAX_NOTES: usize = 64 << 20;
+
+/// Estimated memory of a note apart from its names, in bytes.
+const NOTE: usize = 200;
+
+/// Returns the time of a deadline, held or not.
+pub(crate) const fn real_deadline(deadline: u64) -> u64 {
+    if deadline == NEVER { NEVER } else { deadline & !HELD }
+}
+
+/// The changes of Quipu's clients to one key.
+#[derive(Default)]
+pub(crate) struct Note {
+    /// The source's deadline, if a client has replaced it.
+    pub(crate) deadline: Option<u64>,
+    /// The sums of increments of the string (`None`) and of fields.
+    pub(crate) increments: BTreeMap<Option<Vec<u8>>, Number>,
+    /// True if the list or sorted set has changed, so that its positions differ from the source's.
+    pub(crate) is_reordered: bool,
+    /// The estimated memory, in bytes.
+    size: usize,
+}
+
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+pub(crate) struct Replay {
+    /// True while a command of the source runs.
+    pub(crate) is_running: bool,
+    /// True from the first replayed command until the release.
+    is_on: bool,
+    notes: BTreeMap<Vec<u8>, Note>,
+    size: usize,
+    /// True if a change was not noted, and the host has not been told.
+    pub(crate) has_overflowed: bool,
+    /// The number of flushes before the notes.
+    flushes: u64,
+    /// The held deadline that was examined last, with its cell.
+    cursor: Option<(u64, u32)>,
+    /// True until all held deadlines have been examined after a replay.
+    is_releasing: bool,
+}
+
+impl Replay {
+    /// Changes the note on a key. `more` is the length of the names that this adds.
+    fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut Note)) {
+        let new = if self.notes.contains_key(key) { 0 } else { NOTE + key.len() };
+        let size = new + more.map_or(0, |length| NOTE + length);
+        if size > 0 && self.size + size > MAX_NOTES {
+            self.has_overflowed = true;
+            return;
+        }
+        let note = self.notes.entry(key.to_vec()).or_default();
+        note.size += size;
+        self.size += size;
+        edit(note);
+        if note.deadline.is_none() && note.increments.is_empty() && !note.is_reordered {
+            self.forget(key);
+        }
+    }
+
+    /// Removes the note on a key.
+    pub(crate) fn forget(&mut self, key: &[u8]) {
+        self.size -= self.notes.remove(key).map_or(0, |note| note.size);
+    }
+
+    fn forget_increment(&mut self, key: &[u8], field: &[u8]) {
+        if let Some(note) = self.notes.get_mut(key)
+            && note.increments.remove(&Some(field.to_vec())).is_some()
+        {
+            note.size -= NOTE + field.len();
+            self.size -= NOTE + field.len();
+        }
+    }
+}
+
+impl Store {
+    /// Begins to note the changes of clients. The host calls this regularly until the replay ends.
+    pub fn begin_replay(&mut self) {
+        self.replay.is_on = true;
+        self.drop_flushed_notes();
+    }
+
+    /// Ends a replay, and releases the deadlines that this site or a former member has held. Examines at most `most` keys.
+    /// Returns true if deadlines of the latest replay may remain. The host calls this regularly while nothing is replayed.
+    pub fn release_deadlines(&mut self, most: usize) -> bool {
+        if self.replay.is_on {
+            self.replay = Replay { is_releasing: true, ..Replay::default() };
+        }
+        let after = self.replay.cursor.unwrap_or((HELD - 1, u32::MAX));
+        let (mut due, mut examined) = (Vec::new(), 0);
+        for (place, name, object) in self.keys.hiding(0, after, NEVER).take(most) {
+            let mut held = object.deadlines.iter().filter(|deadline| deadline.until == place.0);
+            if held.all(|deadline| self.releases_for(self.lives.id(deadline.dot.life()).node.as_str())) {
+                due.push((name.to_vec(), real_deadline(place.0)));
+            }
+            (self.replay.cursor, examined) = (Some(place), examined + 1);
+        }
+        if examined < most {
+            (self.replay.cursor, self.replay.is_releasing) = (None, false);
+        }
+        for (key, deadline) in due {
+            // A key whose time has passed expires as others do, so a concurrent extension still counts.
+            self.set_deadline(&key, deadline.max(self.now + 1));
+        }
+        self.replay.is_releasing
+    }
+
+    /// Returns true if a site is this one, or no longer a member.
+    fn releases_for(&self, site: &str) -> bool {
+        site == self.id().node.as_str() || matches!(self.field(RESERVED, site.as_bytes()), Ok(None))
+    }
+
+    /// Returns a command's deadline as it is stored.
+    pub(crate) fn held(&self, deadline: u64) -> u64 {
+        if self.replay.is_running { deadline.min(HELD - 2) | HELD } else { deadline }
+    }
+
+    /// Returns the note on a stored name.
+    pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
+        self.replay.notes.get(name)
+    }
+
+    /// Returns true if a key has a held deadline.
+    pub(crate) fn is_held(&self, name: &[u8]) -> bool {
+        self.keys
+            .content(name)
+            .map(Content::deadline)
+            .is_some_and(|deadline| real_deadline(deadline) != deadline)
+    }
+
+    /// Must be called before a change is applied.
+    #[inline]
+    pub(super) fn track_change(&mut self, change: &Change<'_>) {
+        if self.replay.is_on {
+            self.note_for_replay(change);
+        }
+    }
+
+    /// Must be called for an increment of a string that is no [`Change`].
+    #[inline]
+    pub(super) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
+        if self.replay.is_on {
+            self.note_increment(key, None, &by());
+        }
+    }
+
+    #[cold]
+    fn note_for_replay(&mut self, change: &Change<'_>) {
+        self.drop_flushed_notes();
+        let (key, is_source) = (change.key(), self.replay.is_running);
+        let is_noted = self.replay.notes.contains_key(key);
+        match (change, change.field()) {
+            (Change::Step { by, .. }, field) => self.note_increment(key, field, by),
+            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
+                self.replay.forget_increment(key, field)
+            }
+            _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
+                self.replay.edit(key, None, |note| {
+                    note.increments.clear();
+                    note.is_reordered &= !is_source;
+                });
+            }
+            _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::Scores)) => {
+                self.replay.edit(key, None, |note| note.is_reordered = true);
+            }
+            _ => {}
+        }
+        if !change.is_of_deadlines() {
+            return;
+        }
+        if is_source && is_noted {
+            self.replay.edit(key, None, |note| note.deadline = None);
+        } else if !is_source && self.is_held(key) {
+            let deadline = self.keys.content(key).map(|content| real_deadline(content.deadline()));
+            self.replay.edit(key, None, |note| note.deadline = deadline);
+        }
+    }
+
+    /// Notes an increment, unless it is the source's.
+    #[cold]
+    fn note_increment(&mut self, key: &[u8], field: Option<&[u8]>, by: &Number) {
+        if self.replay.is_running {
+            return;
+        }
+        self.drop_flushed_notes();
+        let field = field.map(<[u8]>::to_vec);
+        let is_new = self.note_on(key).is_none_or(|note| !note.increments.contains_key(&field));
+        self.replay.edit(key, field.as_ref().map(Vec::len).filter(|_| is_new), |note| {
+            let sum = note.increments.entry(field).or_insert(Number::ZERO);
+            *sum = sum.plus(by);
+        });
+    }
+
+    fn drop_flushed_notes(&mut self) {
+        if std::mem::replace(&mut self.replay.flushes, self.flushes) != self.flushes {
+            self.replay.notes.clear();
+            self.replay.size = 0;
+        }
+    }
+}
