@@ -241,11 +241,12 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
             write!(text, "master_link_status:{link}\r\nslave_read_only:1\r\n")?;
         }
         None => text.push_str("role:master\r\n"),
-        Some(Following { source, progress }) => {
+        Some(Following { source, progress, .. }) => {
             write!(text, "role:slave\r\nmaster_host:{}\r\nmaster_port:{}\r\n", source.host, source.port)?;
             progress.write(text)?;
         }
     }
+    server.write_last_migration(text)?;
     write!(
         text,
         "connected_slaves:0\r\nsite:{}\r\nformat:{}\r\nmaster_repl_offset:{end}\r\n",

@@ -22,7 +22,7 @@ use crate::housekeeping::Chore;
 use crate::latency::Latency;
 use crate::link::Congestion;
 use crate::log::FileLog;
-use crate::moving::Following;
+use crate::moving::{Following, Migration};
 use crate::pause::Pause;
 use crate::ranges::Ranges;
 use crate::reports::Level;
@@ -85,6 +85,7 @@ pub(crate) struct Server {
     pub(crate) stop: Rc<Notify>,
     /// The Redis that this site follows.
     pub(crate) following: Option<Following>,
+    pub(crate) migration: Migration,
     /// The host and port of a site that accepts writes, if this one only reads.
     pub(crate) upstream: (String, u16),
 }
@@ -202,6 +203,7 @@ impl Server {
             startup: 0,
             stop: Rc::new(Notify::new()),
             following: None,
+            migration: Migration::default(),
             upstream: (String::new(), 0),
         }
     }

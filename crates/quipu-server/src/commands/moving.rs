@@ -6,7 +6,8 @@ use quipu_store::Output;
 
 use super::{count, is};
 use crate::goal::Goal;
-use crate::moving::{Following, Source, Stage, Target};
+pub(super) use crate::moving::replay;
+use crate::moving::{Source, Stage};
 use crate::server::Server;
 use crate::session::Session;
 
@@ -80,7 +81,7 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
                 let goal = Goal::Independent(Arc::clone(&following.progress));
                 session.wait(server, goal, 0);
             }
-            None => session.out.status("OK"),
+            None => session.out.status(&server.farewell_after_restart()),
         };
     }
     let (host, port) = (String::from_utf8_lossy(arguments[0]).into_owned(), super::integer(arguments[1]));
@@ -100,15 +101,17 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
     if let Some(problem) = server.refusal(true, true) {
         return session.out.error(&problem);
     }
-    if !server.site.store.is_empty() {
+    if server.shards().any(|shard| !shard.site.store.is_empty()) {
         return session
             .out
             .error("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL");
     }
     let setting = |name: &str| server.tuning.get(name).cloned().unwrap_or_default();
     let source = Source { host, port, user: setting("masteruser"), password: setting("masterauth") };
-    server.following = Some(Following::start(source, Target::of(server)));
-    session.out.status("OK");
+    match server.follow(source) {
+        Ok(()) => session.out.status("OK"),
+        Err(error) => session.out.error(&format!("ERR cannot write to the data directory: {error}")),
+    }
 }
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.

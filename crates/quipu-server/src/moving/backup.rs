@@ -42,6 +42,7 @@ pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u
     }
     for held in files("held-") {
         fs::copy(data.join(held), to.join(held)).map_err(failed(to))?;
+        fs::File::open(to.join(held)).and_then(|file| file.sync_all()).map_err(failed(to))?;
     }
     Folder(to.to_path_buf()).sync().map_err(failed(to))?;
     Ok(size)

@@ -1,45 +1,64 @@
 //! The files of Redis: RDB files, append-only files, and the folders in which Redis 7 keeps both.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use quipu_rdb::{Error, Input, Reader};
+use quipu_store::Reply;
 
-use super::import::{Import, ImportError, Sent, Summary};
-
-/// The time by which deadlines are moved while commands are imported, in milliseconds: 1,115 years. A key must not expire before
-/// the commands that have changed it in time.
-const SHIFT: u64 = 1 << 45;
-
-/// The number of databases.
-const DATABASES: u64 = 16;
-
-/// Number of keys whose deadlines are moved back together.
-const TOGETHER: &str = "1000";
+use super::batch::Batch;
+use super::import::{Import, ImportError};
+use super::summary::Summary;
+use crate::resp::{Request, parse};
 
 /// Receives the result so far, and the number of bytes that were read. It can end the import.
 type Progress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 
-/// Imports a file, or a folder with its manifest.
-pub fn import_file(import: &mut Import, path: &Path, progress: Progress<'_>) -> Result<(), ImportError> {
-    let files = files(path).map_err(|error| ImportError::File(path.to_path_buf(), error.into()))?;
-    let mut done = 0;
-    let result = files.iter().try_for_each(|file| {
-        let mut told = |summary: &Summary, place| progress(summary, done + place);
-        let (flow, place) = import_one(import, file, &mut told)?;
-        done += place;
-        // An interrupted import is no error.
-        if flow.is_break() { Err(None) } else { Ok(()) }
-    });
-    if let Err(Some(lost @ ImportError::Server(_))) = result {
-        return Err(lost);
+/// The result of a step. An error without a reason is an interruption.
+type Step = Result<(), Option<ImportError>>;
+
+/// Imports files, and folders with their manifest. A file that has only commands continues the one before it.
+pub fn import_files(
+    import: &mut Import,
+    paths: &[PathBuf],
+    progress: Progress<'_>,
+) -> Result<(), ImportError> {
+    let mut histories: Vec<Vec<PathBuf>> = Vec::new();
+    for path in paths {
+        let files = files(path).map_err(|error| ImportError::File(path.clone(), error.into()))?;
+        match histories.last_mut() {
+            Some(history) if has_only_commands(path) => history.extend(files),
+            _ => histories.push(files),
+        }
     }
-    // An interrupted import needs it, too.
-    restore_deadlines(import, &mut |summary| _ = progress(summary, done))?;
-    import.finish()?;
-    result.or_else(|end| end.map_or(Ok(()), Err))
+    let mut done = 0;
+    for files in &histories {
+        let mut history =
+            History { import, scratch: None, has_commands: false, has_snapshot: false, progress, done };
+        let result = history.import(files);
+        done = history.done;
+        if let Err(Some(lost @ ImportError::Server(_))) = result {
+            return Err(lost);
+        }
+        // A failed or interrupted import needs it, too.
+        let ended = import.end_replay().and_then(|()| import.count_evicted());
+        match result {
+            Ok(()) => ended?,
+            Err(error) => return error.map_or(ended, Err),
+        }
+    }
+    Ok(())
+}
+
+fn has_only_commands(path: &Path) -> bool {
+    // A pipe can be read only once. The import reports a file that cannot be read.
+    path.is_file() && File::open(path).is_ok_and(|file| matches!(is_rdb(&mut Input::new(file)), Ok(false)))
+}
+
+fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
+    Ok(input.is_before(b"REDIS")? || input.is_before(b"VALKEY")?)
 }
 
 /// Returns the files that a path stands for, in order.
@@ -47,117 +66,175 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
-    let files = fs::read_dir(path)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
-    let manifest = files.iter().find(|file| file.extension().is_some_and(|kind| kind == "manifest"));
-    let manifest = manifest.ok_or_else(|| io::Error::other("the directory has no `*.manifest` file"))?;
+    let mut manifests = fs::read_dir(path)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
+    manifests.retain(|file| file.extension().is_some_and(|kind| kind == "manifest"));
+    if manifests.len() > 1 {
+        // Redis writes a manifest under this name first.
+        manifests.retain(|file| {
+            !file.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"temp-"))
+        });
+    }
+    let listed = match &manifests[..] {
+        [manifest] => listed(&fs::read_to_string(manifest)?)?,
+        [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
+        _ => return Err(io::Error::other("the directory has several `*.manifest` files")),
+    };
+    Ok(listed.iter().map(|file| path.join(file)).collect())
+}
+
+/// Returns the files of a manifest, the base first. A line has names before values: `file appendonly.aof.1.incr.aof seq 1 type i`.
+fn listed(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
-    // Each line has names before values: `file appendonly.aof.1.incr.aof seq 1 type i`.
-    for line in fs::read_to_string(manifest)?.lines().filter(|line| !line.starts_with('#')) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let value = |name| words.iter().position(|word| *word == name).and_then(|at| words.get(at + 1));
-        match (value("file"), value("type")) {
+    for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
+        // Names are quoted as in an inline command.
+        let words = match parse(format!("{line}\n").as_bytes(), true) {
+            Request::Line(words, _) => words,
+            _ => Vec::new(),
+        };
+        let pairs = words.as_chunks::<2>().0;
+        let value = |name: &[u8]| pairs.iter().find(|[word, _]| word == name).map(|[_, value]| &value[..]);
+        match (value(b"file").map(String::from_utf8_lossy), value(b"type")) {
             // The file is no longer needed.
-            (_, Some(&"h")) => {}
-            (Some(file), Some(_)) => listed.push(path.join(file.trim_matches('"'))),
+            (_, Some(b"h")) => {}
+            (Some(file), Some(b"b")) => listed.insert(0, file.into_owned()),
+            (Some(file), Some(b"i")) => listed.push(file.into_owned()),
             _ => return Err(io::Error::other(format!("the manifest has an unknown line: {line}"))),
         }
     }
-    Ok(listed)
+    if listed.is_empty() { Err(io::Error::other("the manifest lists no file")) } else { Ok(listed) }
 }
 
-/// Imports a file. Returns the number of bytes that were read.
-fn import_one(
-    import: &mut Import,
-    path: &Path,
-    progress: Progress<'_>,
-) -> Result<(ControlFlow<()>, u64), Option<ImportError>> {
-    let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
-    let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
-    let is_rdb = ["REDIS", "VALKEY"].iter().any(|head| input.is_before(head.as_bytes()).unwrap_or(false));
-    if is_rdb {
+/// The import of files that together have the content of one Redis.
+struct History<'a, 'b> {
+    import: &'a mut Import,
+    /// The import that replays the commands, if the server cannot.
+    scratch: Option<Import>,
+    has_commands: bool,
+    /// True once an RDB file is imported.
+    has_snapshot: bool,
+    progress: &'a mut (dyn FnMut(&Summary, u64) -> ControlFlow<()> + 'b),
+    /// The number of bytes in earlier files.
+    done: u64,
+}
+
+impl History<'_, '_> {
+    fn import(&mut self, files: &[PathBuf]) -> Step {
+        let is_aof = |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
+        if let Some(first) = files.first().filter(is_aof) {
+            self.expect_commands(first)?;
+        }
+        let result = files.iter().try_for_each(|file| self.read_file(file));
+        match (self.scratch.take(), &result) {
+            // The data before a damaged place is imported.
+            (Some(scratch), Ok(()) | Err(Some(ImportError::File(..)))) => {
+                self.send_result(scratch).and(result)
+            }
+            _ => result,
+        }
+    }
+
+    /// Chooses where commands run, before the first key is sent.
+    fn expect_commands(&mut self, path: &Path) -> Step {
+        if std::mem::replace(&mut self.has_commands, true) {
+            return Ok(());
+        }
+        let import = &mut *self.import;
+        let has_keys = import.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
+        if has_keys && !import.replaces() {
+            return Err(Some(ImportError::NotEmpty(path.to_path_buf())));
+        }
+        let has_libraries = import.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
+        // These commands continue what the server has received before.
+        let is_incremental = self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
+        import.keeps_databases = is_incremental && has_keys;
+        if !import.keeps_databases && (has_keys || has_libraries || import.is_sharded()) {
+            self.scratch = Some(Import::to_scratch());
+        }
+        Ok(self.target().begin_replay()?)
+    }
+
+    fn target(&mut self) -> &mut Import {
+        self.scratch.as_mut().unwrap_or(self.import)
+    }
+
+    fn tell(&mut self, place: u64) -> Step {
+        let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
+        if (self.progress)(summary, self.done + place).is_break() { Err(None) } else { Ok(()) }
+    }
+
+    fn read_file(&mut self, path: &Path) -> Step {
+        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
+        let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
+        if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb") {
+            input = self.read_snapshot(path, input)?;
+            self.has_snapshot = true;
+        }
+        let mut batch = Batch::default();
+        self.target().select(0);
+        let is_cut = loop {
+            let command = match input.command() {
+                Ok(Some(command)) => command,
+                Ok(None) => break false,
+                // Redis ignores it, too.
+                Err(Error::Incomplete(_)) if input.place() > 0 => break true,
+                Err(error) => return Err(failed(error)),
+            };
+            self.expect_commands(path)?;
+            if let Some(commands) = batch.add(command) {
+                self.target().run(&commands)?;
+            }
+            self.tell(input.place())?;
+        };
+        for (is_incomplete, what) in [(is_cut, "command"), (batch.is_open(), "transaction")] {
+            if is_incomplete && self.import.takes(b"") {
+                let reason = format!("the last {what} is incomplete, as after a crash");
+                self.import.leave_out(&reason, path.as_os_str().as_encoded_bytes());
+            }
+        }
+        self.done += input.place();
+        Ok(())
+    }
+
+    /// Imports an RDB file, and returns the input after it.
+    fn read_snapshot<R: Read>(
+        &mut self,
+        path: &Path,
+        input: Input<R>,
+    ) -> Result<Input<R>, Option<ImportError>> {
+        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
         let mut reader = Reader::new(input).map_err(failed)?;
         while let Some(item) = reader.next_item().map_err(failed)? {
             if reader.precedes_commands() {
-                shift_deadlines(import, path)?;
+                self.expect_commands(path)?;
             }
-            import.add(item, reader.version())?;
-            if progress(import.summary(), reader.place()).is_break() {
-                return Ok((ControlFlow::Break(()), reader.place()));
-            }
+            self.target().add(item, reader.version())?;
+            self.tell(reader.place())?;
         }
-        input = reader.into_input();
+        Ok(reader.into_input())
     }
-    let mut is_open = false;
-    loop {
-        let words = match input.command() {
-            Ok(Some(words)) => words,
-            Ok(None) => break,
-            // Redis ignores it, too.
-            Err(Error::Incomplete(_)) if input.place() > 0 => {
-                import.leave_out("the last command is incomplete, as after a crash", b"");
-                break;
-            }
-            Err(error) => return Err(failed(error)),
-        };
-        shift_deadlines(import, path)?;
-        let words: Vec<&[u8]> = words.iter().collect();
-        is_open =
-            !words[0].eq_ignore_ascii_case(b"exec") && (is_open || words[0].eq_ignore_ascii_case(b"multi"));
-        import.run(&words)?;
-        if progress(import.summary(), input.place()).is_break() {
-            return Ok((ControlFlow::Break(()), input.place()));
+
+    /// Sends the content of the scratch store to the server.
+    fn send_result(&mut self, mut scratch: Import) -> Step {
+        scratch.finish()?;
+        if self.import.takes(b"") {
+            let summary = std::mem::take(&mut scratch.summary);
+            self.import.summary.add(&Summary { keys: 0, libraries: 0, ..summary });
         }
+        let Some(scratch) = scratch.into_scratch() else { return Ok(()) };
+        let file = scratch.into_file().map_err(ImportError::Server)?;
+        self.read_snapshot(Path::new("the result of the commands"), Input::new(file)).map(drop)
     }
-    if is_open {
-        import.run(&[b"DISCARD"])?;
-        import.leave_out("the last transaction is incomplete, as after a crash", b"");
-    }
-    Ok((ControlFlow::Continue(()), input.place()))
 }
 
-/// Prepares for commands.
-fn shift_deadlines(import: &mut Import, path: &Path) -> Result<(), ImportError> {
-    if import.shift > 0 {
-        return Ok(());
-    }
-    let databases = if import.replaces() { 0 } else { DATABASES };
-    for database in (0..databases).rev() {
-        import.select(database)?;
-        let size = import.ask(&[b"DBSIZE"])?;
-        if size.is_some_and(|size| size.iter().next() != Some(b"0")) {
-            return Err(ImportError::NotEmpty(path.to_path_buf()));
-        }
-    }
-    import.shift = SHIFT;
-    Ok(())
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Moves the deadlines back. Keys that had expired vanish.
-fn restore_deadlines(import: &mut Import, progress: &mut dyn FnMut(&Summary)) -> Result<(), ImportError> {
-    if import.shift == 0 {
-        return Ok(());
+    #[test]
+    fn the_files_of_a_manifest_can_have_any_name() {
+        let manifest =
+            "file \"a b.incr\" seq 1 type i\nfile old seq 1 type h\n# note\nfile type seq 2 type b\n";
+        assert_eq!(listed(manifest).unwrap(), ["type", "a b.incr"]);
+        assert!(["", "file a seq 1", "file a seq 1 type x"].iter().all(|manifest| listed(manifest).is_err()));
     }
-    import.finish()?;
-    import.shift = 0;
-    for database in 0..DATABASES {
-        import.select(database)?;
-        let mut cursor = b"0".to_vec();
-        loop {
-            let found = import.ask(&[b"SCAN", &cursor, b"COUNT", TOGETHER.as_bytes()])?.unwrap_or_default();
-            let mut keys = found.iter();
-            cursor = keys.next().unwrap_or(b"0").to_vec();
-            import.count_checked(keys.len() as u64);
-            progress(import.summary());
-            for (key, deadline) in import.deadlines(keys)? {
-                if deadline >= SHIFT {
-                    let deadline = (deadline - SHIFT).to_string();
-                    import.send(&[b"PEXPIREAT", &key, deadline.as_bytes()], Sent::Other)?;
-                }
-            }
-            if cursor == b"0" {
-                break;
-            }
-        }
-    }
-    Ok(())
 }

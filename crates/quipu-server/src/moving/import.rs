@@ -1,6 +1,6 @@
 //! Sends what a file contains to a server.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::net::TcpStream;
@@ -8,18 +8,24 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
+use quipu_store::{DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
 
-use super::newer;
 use super::pipe::Pipe;
+use super::replay::destination;
+use super::scratch::Scratch;
+use super::summary::{MAX_NAME, Summary};
 use crate::clock;
 use crate::commands::Known;
 use crate::ranges::slot;
 
-/// Most keys that a summary names for each reason.
-const NAMED: usize = 10;
+/// Maximum number of commands without a reply, and of their bytes.
+const MAX_COMMANDS: usize = 5000;
+const MAX_BYTES: usize = 16 << 20;
+
+const REPLAY: &[u8] = b"QUIPU.REPLAY";
 
 /// Beginnings of errors after which nothing more can be imported.
-const FATAL: [&str; 6] = ["NOAUTH", "WRONGPASS", "LOADING", "MISCONF", "OOM", "NOPERM"];
+const FATAL: [&str; 7] = ["NOAUTH", "WRONGPASS", "LOADING", "MISCONF", "OOM", "NOPERM", "READONLY"];
 
 /// The reason for which an import has ended.
 #[derive(Debug)]
@@ -57,109 +63,96 @@ impl From<io::Error> for ImportError {
     }
 }
 
-/// The result of an import so far.
-#[derive(Clone, Debug, Default)]
-pub struct Summary {
-    /// Number of imported keys.
-    pub keys: u64,
-    /// Number of libraries of functions.
-    pub libraries: u64,
-    /// Number of commands.
-    pub commands: u64,
-    /// Number of keys that had expired.
-    pub expired: u64,
-    /// Number of keys whose deadlines were checked, which follows the commands of a file.
-    pub checked: u64,
-    /// Everything that the server lacks, by reason.
-    pub left_out: BTreeMap<String, LeftOut>,
-}
-
-/// Keys that are left out for one reason.
-#[derive(Clone, Debug, Default)]
-pub struct LeftOut {
-    /// The number of keys.
-    pub count: u64,
-    /// The names of the first ones.
-    pub names: Vec<String>,
-}
-
-impl Summary {
-    /// Adds the result of another server.
-    pub fn add(&mut self, other: &Self) {
-        self.keys += other.keys;
-        self.libraries = self.libraries.max(other.libraries);
-        self.commands += other.commands;
-        self.expired = self.expired.max(other.expired);
-        self.checked += other.checked;
-        for (reason, more) in &other.left_out {
-            let left_out = self.left_out.entry(reason.clone()).or_default();
-            left_out.count += more.count;
-            left_out.names.extend(more.names.iter().take(NAMED - left_out.names.len().min(NAMED)).cloned());
-        }
-    }
-
-    fn leave_out(&mut self, reason: impl Into<String>, name: &[u8]) {
-        let left_out = self.left_out.entry(reason.into()).or_default();
-        left_out.count += 1;
-        if left_out.names.len() < NAMED {
-            left_out.names.push(name.escape_ascii().to_string());
-        }
-    }
-}
-
 /// A command whose reply has not arrived.
-pub(super) enum Sent {
+enum Sent {
     /// The beginning of a key.
     Key(Vec<u8>),
     /// More of a key.
     More(Vec<u8>),
     Library,
+    /// A command of the source, with its name and key.
     Command(Vec<u8>),
-    /// The request for the deadline of a key.
-    Deadline(Vec<u8>),
-    Other,
+    Exec,
+    /// A command without which the import cannot continue.
+    Required,
+    /// A command whose reply the caller examines.
+    Question,
+}
+
+/// The receiver of the commands.
+enum Receiver {
+    Server(Pipe),
+    Scratch(Box<Scratch>),
 }
 
 /// An import into one server.
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub struct Import {
-    pipe: Pipe<Sent>,
+    receiver: Receiver,
+    /// The commands without a reply, with their sizes, and the sum of these.
+    sent: VecDeque<(Sent, usize)>,
+    bytes: usize,
+    /// The commands that the server has queued for `EXEC`.
+    queued: Vec<Sent>,
+    latest: Reply,
     /// True if keys that exist are replaced.
     replaces: bool,
+    /// True if commands that remove or swap whole databases are left out.
+    pub(super) keeps_databases: bool,
     /// The slots whose keys are imported, if the server has a part of a cluster's keys.
     slots: Option<Vec<RangeInclusive<u16>>>,
-    /// The selected database, unless a command of a file can have changed it.
-    database: Option<u64>,
-    /// The time by which all deadlines are moved.
-    pub(super) shift: u64,
-    /// True if clients may have added newer entries to a stream than those that arrive.
-    pub(super) takes_late: bool,
-    /// The latest reply, or `None` if it was an error.
-    latest: Option<Texts>,
-    /// The deadlines that the server has returned.
-    deadlines: Vec<(Vec<u8>, u64)>,
-    summary: Summary,
+    /// The database that the connection has selected, and the one of the source's commands.
+    selected: u64,
+    database: u64,
+    /// True while the server holds the TTLs that it receives.
+    is_replaying: bool,
+    /// True if the server has the first piece of the current key.
+    has_begun: bool,
+    /// The number of keys that the server had evicted before.
+    evicted: u64,
+    pub(super) summary: Summary,
 }
 
 impl Import {
     /// Begins an import over a new connection.
     pub fn new(server: TcpStream, password: Option<&str>, replaces: bool) -> Result<Self, ImportError> {
-        let (pipe, summary) = (Pipe::new(server)?, Summary::default());
-        let mut import = Self {
-            pipe,
-            replaces,
-            slots: None,
-            database: None,
-            shift: 0,
-            takes_late: false,
-            latest: None,
-            deadlines: Vec::new(),
-            summary,
-        };
+        let mut import = Self::to(Receiver::Server(Pipe::new(server)?), replaces);
         if let Some(password) = password.filter(|password| !password.is_empty()) {
-            import.send(&[b"AUTH", password.as_bytes()], Sent::Other)?;
+            // A server without a password refuses it, and accepts all other commands.
+            import.send(&[b"AUTH", password.as_bytes()], Sent::Question)?;
         }
         import.ask(&[b"PING"])?;
+        import.evicted = import.evictions()?;
         Ok(import)
+    }
+
+    /// Begins an import into a store in this process.
+    pub(super) fn to_scratch() -> Self {
+        Self::to(Receiver::Scratch(Box::new(Scratch::new())), true)
+    }
+
+    fn to(receiver: Receiver, replaces: bool) -> Self {
+        Self {
+            receiver,
+            sent: VecDeque::new(),
+            bytes: 0,
+            queued: Vec::new(),
+            latest: Reply::Null,
+            replaces,
+            keeps_databases: false,
+            slots: None,
+            selected: 0,
+            database: 0,
+            is_replaying: false,
+            has_begun: false,
+            evicted: 0,
+            summary: Summary::default(),
+        }
+    }
+
+    /// Returns the store of an import that [`Import::to_scratch`] has begun.
+    pub(super) fn into_scratch(self) -> Option<Scratch> {
+        if let Receiver::Scratch(scratch) = self.receiver { Some(*scratch) } else { None }
     }
 
     /// Leaves out the keys of other slots, which belong to other servers.
@@ -167,9 +160,17 @@ impl Import {
         self.slots = Some(slots);
     }
 
-    /// Returns true if the server has a key.
-    fn takes(&self, key: &[u8]) -> bool {
+    /// Returns true if the server has a key. One server has the empty key, and counts what concerns no key.
+    pub(super) fn takes(&self, key: &[u8]) -> bool {
         self.slots.as_ref().is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
+    }
+
+    pub(super) const fn is_sharded(&self) -> bool {
+        self.slots.is_some()
+    }
+
+    pub(super) const fn replaces(&self) -> bool {
+        self.replaces
     }
 
     /// Returns the result so far. It lacks the commands that the server has not replied to yet.
@@ -177,48 +178,74 @@ impl Import {
         &self.summary
     }
 
-    pub(super) const fn count_checked(&mut self, keys: u64) {
-        self.summary.checked += keys;
-    }
-
-    pub(super) const fn replaces(&self) -> bool {
-        self.replaces
-    }
-
     /// Waits for all replies.
-    pub fn finish(&mut self) -> Result<(), ImportError> {
+    pub(super) fn finish(&mut self) -> Result<(), ImportError> {
         while self.receive()? {}
         Ok(())
     }
 
-    /// Sends a command, and waits for its reply. Returns `None` if that is an error.
-    pub(super) fn ask(&mut self, words: &[&[u8]]) -> Result<Option<Texts>, ImportError> {
-        self.send(words, Sent::Other)?;
+    /// Sends a command, and waits for its reply.
+    pub(super) fn ask(&mut self, words: &[&[u8]]) -> Result<Reply, ImportError> {
+        self.send(words, Sent::Question)?;
         self.finish()?;
-        Ok(self.latest.take())
+        Ok(std::mem::replace(&mut self.latest, Reply::Null))
     }
 
-    /// Selects a database. Returns false if there is none with this number.
-    pub(super) fn select(&mut self, database: u64) -> Result<bool, ImportError> {
-        if self.database != Some(database) {
-            if self.ask(&[b"SELECT", database.to_string().as_bytes()])?.is_none() {
-                return Ok(false);
-            }
-            self.database = Some(database);
+    /// Does the same for a command that replies with a text. Any other reply ends the import.
+    pub(super) fn text(&mut self, words: &[&[u8]]) -> Result<String, ImportError> {
+        match self.ask(words)? {
+            Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
+            Reply::Error(error) => Err(ImportError::Refused(error)),
+            other => Err(ImportError::Refused(format!("{other:?}"))),
         }
-        Ok(true)
     }
 
-    /// Returns the deadlines of keys that have one.
-    pub(super) fn deadlines<'a>(
-        &mut self,
-        keys: impl Iterator<Item = &'a [u8]>,
-    ) -> Result<Vec<(Vec<u8>, u64)>, ImportError> {
-        for key in keys {
-            self.send(&[b"PEXPIRETIME", key], Sent::Deadline(key.to_vec()))?;
+    fn evictions(&mut self) -> Result<u64, ImportError> {
+        let info = self.text(&[b"INFO", b"stats"])?;
+        Ok(info.lines().find_map(|line| line.strip_prefix("evicted_keys:")?.parse().ok()).unwrap_or(0))
+    }
+
+    /// Counts the keys that the server has evicted since the last call.
+    pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
+        let now = self.evictions()?;
+        let count = now.saturating_sub(std::mem::replace(&mut self.evicted, now));
+        if count > 0 {
+            self.summary.leave_out("the server has evicted keys, because its memory is full", b"", count);
         }
+        Ok(())
+    }
+
+    /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
+    pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
+        (self.is_replaying, self.database) = (true, 0);
+        self.send(&[REPLAY, b"BEGIN"], Sent::Required)?;
+        self.finish()
+    }
+
+    /// Waits until the server has released the TTLs.
+    pub(super) fn end_replay(&mut self) -> Result<(), ImportError> {
+        while self.is_replaying {
+            self.send(&[REPLAY, b"END"], Sent::Required)?;
+            self.finish()?;
+            self.is_replaying = self.latest == Reply::Integer(1);
+        }
+        self.finish()
+    }
+
+    /// Removes all keys, and forgets what was left out of them.
+    pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
+        self.send(&[REPLAY, b"0", b"FLUSHALL"], Sent::Required)?;
         self.finish()?;
-        Ok(std::mem::take(&mut self.deadlines))
+        if self.summary.libraries > 0 {
+            self.send(&[b"FUNCTION", b"FLUSH"], Sent::Required)?;
+        }
+        (self.summary, self.evicted) = (Summary::default(), self.evictions()?);
+        Ok(())
+    }
+
+    /// Sets the database of the source's next commands.
+    pub(super) const fn select(&mut self, database: u64) {
+        self.database = database;
     }
 
     /// Imports a part of an RDB file of a version.
@@ -230,41 +257,45 @@ impl Import {
             Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Sent::Library),
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
-                self.summary.leave_out(format!("not supported: {kind}"), &name);
+                if self.takes(&name) {
+                    self.leave_out(&format!("not supported: {kind}"), &name);
+                }
                 Ok(())
             }
         }
     }
 
     fn add_key(&mut self, piece: Piece, version: u32) -> Result<(), ImportError> {
-        // Later pieces are only sent if this one has arrived.
-        self.latest = None;
-        let deadline = piece.deadline.map(|deadline| deadline.saturating_add(self.shift));
-        if deadline.is_some_and(|deadline| deadline <= clock::wall()) {
+        self.has_begun = false;
+        if !self.is_replaying && piece.deadline.is_some_and(|deadline| deadline <= clock::wall()) {
             self.summary.expired += 1;
             return Ok(());
         }
-        if !self.select(piece.database)? {
-            self.leave_out(format!("there is no database {}", piece.database), &piece.key);
+        if !self.has_database(piece.database, &piece.key) {
             return Ok(());
         }
-        if piece.has_field_deadlines {
-            self.leave_out(newer::FIELDS, &piece.key);
+        for (lacks, reason) in [(piece.has_field_deadlines, FIELD_TTLS), (piece.has_producers, PRODUCER_IDS)]
+        {
+            if lacks {
+                self.leave_out(reason, &piece.key);
+            }
         }
-        let deadline = deadline.unwrap_or(0).to_string();
+        // 0 stands for no deadline.
+        let deadline = piece.deadline.map_or(0, |deadline| deadline.max(1)).to_string();
         let dump = seal_dump(piece.content, u16::try_from(version).unwrap_or(u16::MAX));
         let words: [&[u8]; 6] = [b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
         let words = &words[..if self.replaces { 6 } else { 5 }];
-        self.send(words, Sent::Key(piece.key.clone()))?;
+        self.send_to(piece.database, words, Sent::Key(piece.key.clone()))?;
         if piece.has_more {
             self.finish()?;
+            self.has_begun = !matches!(self.latest, Reply::Error(_));
         }
         Ok(())
     }
 
     /// Adds elements to a collection.
     fn add_more(&mut self, piece: &Piece, version: u32) -> Result<(), ImportError> {
-        if self.latest.is_none() {
+        if !self.has_begun {
             return Ok(());
         }
         let pairs = |members: &Texts, scores: &[f64]| {
@@ -275,7 +306,9 @@ impl Import {
             }
             words
         };
-        let (command, words) = match Value::read(&piece.content, version, clock::wall()) {
+        // The source of a replay removes expired fields itself.
+        let now = if self.is_replaying { 0 } else { clock::wall() };
+        let (command, words) = match Value::read(&piece.content, version, now) {
             Some(Value::List(words)) => ("RPUSH", words),
             Some(Value::Set(words)) => ("SADD", words),
             Some(Value::Hash(words)) => ("HSET", words),
@@ -288,111 +321,163 @@ impl Import {
         if !words.is_empty() {
             let words: Vec<&[u8]> =
                 [command.as_bytes(), &piece.key].into_iter().chain(words.iter()).collect();
-            self.send(&words, Sent::More(piece.key.clone()))?;
+            self.send_to(piece.database, &words, Sent::More(piece.key.clone()))?;
         }
-        if !piece.has_more {
-            self.finish()?;
+        if let Some(deadline) = piece.deadline.filter(|_| !self.is_replaying) {
+            // If the key has expired meanwhile, this piece has created it again without a TTL.
+            let deadline = deadline.to_string();
+            let words: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, deadline.as_bytes()];
+            self.send_to(piece.database, &words, Sent::More(piece.key.clone()))?;
         }
         Ok(())
     }
 
-    /// Sends a command of an append-only file, or of a server that this one follows.
-    pub(super) fn run(&mut self, words: &[&[u8]]) -> Result<(), ImportError> {
-        let name = words.first().copied().unwrap_or_default().to_ascii_lowercase();
-        if name == b"select" {
-            self.database = None;
+    /// Sends commands of an append-only file, or of a server that this one follows. Several are a transaction.
+    pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
+        let is_transaction = commands.len() > 1;
+        if is_transaction {
+            self.send(&[b"MULTI"], Sent::Required)?;
         }
-        let Some(known) = newer::known(&name, words) else { return self.run_known(name, words) };
-        if let Some(reason) = known.lacks {
-            self.leave_out(reason, words.get(1).copied().unwrap_or_default());
+        for command in commands {
+            self.run_one(&command.iter().collect::<Vec<_>>())?;
         }
-        known.commands.iter().try_for_each(|words| self.run_known(words[0].to_ascii_lowercase(), words))
+        if is_transaction {
+            self.send(&[b"EXEC"], Sent::Exec)?;
+        }
+        Ok(())
     }
 
-    fn run_known(&mut self, name: Vec<u8>, words: &[&[u8]]) -> Result<(), ImportError> {
-        if self.slots.is_some() {
-            let keys = Known::find(words).map(|command| command.keys(words)).unwrap_or_default();
-            if !keys.is_empty() && !keys.iter().any(|key| self.takes(key)) {
-                return Ok(());
+    fn run_one(&mut self, words: &[&[u8]]) -> Result<(), ImportError> {
+        let Some(name) = words.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
+        let command = Known::find(words);
+        let keys =
+            command.map_or_else(|| words.get(1).copied().into_iter().collect(), |known| known.keys(words));
+        let key =
+            keys.get(destination(command.map_or("", Known::name), keys.len())).copied().unwrap_or_default();
+        let label = || {
+            [&name.to_ascii_uppercase()[..], b" ", &key[..key.len().min(MAX_NAME)]]
+                .concat()
+                .trim_ascii_end()
+                .to_vec()
+        };
+        match &name[..] {
+            b"select" => {
+                let number = words.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
+                self.database = number.unwrap_or(u64::MAX);
+                Ok(())
             }
+            b"flushall" | b"flushdb" | b"swapdb" if self.keeps_databases => {
+                if self.takes(b"") {
+                    self.leave_out("it would change the server's other keys", &label());
+                }
+                Ok(())
+            }
+            // No key is in that database.
+            b"flushdb" if self.database >= DATABASES as u64 => Ok(()),
+            b"flushall" | b"swapdb" => self.send_to(0, words, Sent::Command(label())),
+            b"function" | b"script" => self.send(words, Sent::Command(label())),
+            // Every server of a cluster receives the message, and one passes it on.
+            b"publish" if words.len() == 3 && self.takes(words[1]) => {
+                self.send(words, Sent::Command(label()))
+            }
+            // These change no data.
+            b"ping" | b"replconf" | b"publish" | b"spublish" => Ok(()),
+            _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
+            _ if !self.has_database(self.database, key) => Ok(()),
+            b"eval" | b"evalsha" if !self.takes(key) => Ok(()),
+            b"eval" | b"evalsha" => self.send_plain(self.database, words, Sent::Command(label())),
+            _ => self.send_to(self.database, words, Sent::Command(label())),
         }
-        if self.takes_late && name == b"xadd" && words.len() > 2 {
-            let words = [&words[..2], &[b"LATE"], &words[2..]].concat();
-            return self.send(&words, Sent::Command(name));
-        }
-        if self.shift > 0
-            && let Some(at) = deadline_in(&name, words)
-            && let Some(deadline) =
-                std::str::from_utf8(words[at]).ok().and_then(|text| text.parse::<u64>().ok())
-            && deadline > 0
-        {
-            let deadline = (deadline + self.shift).to_string();
-            let words = [&words[..at], &[deadline.as_bytes()], &words[at + 1..]].concat();
-            return self.send(&words, Sent::Command(name));
-        }
-        self.send(words, Sent::Command(name))
     }
 
-    pub(super) fn leave_out(&mut self, reason: impl Into<String>, name: &[u8]) {
-        self.summary.leave_out(reason, name);
+    /// Counts a key as left out, and returns false, if there is no database with this number.
+    fn has_database(&mut self, database: u64, key: &[u8]) -> bool {
+        let exists = database < DATABASES as u64;
+        if !exists {
+            self.leave_out(&format!("there is no database {database}"), key);
+        }
+        exists
     }
 
-    pub(super) fn send(&mut self, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
-        while self.pipe.is_full() {
+    pub(super) fn leave_out(&mut self, reason: &str, name: &[u8]) {
+        self.summary.leave_out(reason, name, 1);
+    }
+
+    /// Sends a command for a database.
+    fn send_to(&mut self, database: u64, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        if !self.is_replaying {
+            return self.send_plain(database, words, about);
+        }
+        self.send(&[&[REPLAY, database.to_string().as_bytes()], words].concat(), about)
+    }
+
+    /// Does the same as an ordinary client.
+    fn send_plain(&mut self, database: u64, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        if self.selected != database {
+            if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
+                return self.note(about, Reply::Error(error));
+            }
+            self.selected = database;
+        }
+        self.send(words, about)
+    }
+
+    fn send(&mut self, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        while self.sent.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
             self.receive()?;
         }
-        Ok(self.pipe.send(words.iter().copied(), about)?)
+        match &mut self.receiver {
+            Receiver::Server(pipe) => pipe.send(words)?,
+            Receiver::Scratch(scratch) => scratch.send(words),
+        }
+        let size = words.iter().map(|word| word.len()).sum();
+        self.sent.push_back((about, size));
+        self.bytes += size;
+        Ok(())
     }
 
     /// Reads a reply. Returns false if there is one to every command.
     fn receive(&mut self) -> Result<bool, ImportError> {
-        let Some((about, reply)) = self.pipe.receive()? else { return Ok(false) };
-        let error = match reply {
-            Ok(texts) => {
-                match about {
-                    Sent::Deadline(key) => {
-                        let deadline =
-                            texts.iter().next().and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
-                        self.deadlines.extend(deadline.map(|deadline| (key, deadline)));
-                    }
-                    Sent::Key(_) => self.summary.keys += 1,
-                    Sent::Library => self.summary.libraries += 1,
-                    Sent::Command(_) => self.summary.commands += 1,
-                    Sent::More(_) | Sent::Other => {}
-                }
-                self.latest = Some(texts);
-                return Ok(true);
-            }
-            Err(error) => error,
+        let Some((about, size)) = self.sent.pop_front() else { return Ok(false) };
+        self.bytes -= size;
+        let reply = match &mut self.receiver {
+            Receiver::Server(pipe) => pipe.receive()?,
+            Receiver::Scratch(scratch) => scratch.receive(),
         };
-        self.latest = None;
-        if FATAL.iter().any(|fatal| error.starts_with(fatal)) {
-            return Err(ImportError::Refused(error));
-        }
-        match about {
-            Sent::Key(key) if error.starts_with("BUSYKEY") => {
+        self.note(about, reply).map(|()| true)
+    }
+
+    /// Counts the result of a command.
+    fn note(&mut self, about: Sent, reply: Reply) -> Result<(), ImportError> {
+        match (about, &reply) {
+            (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
+                return Err(ImportError::Refused(error.clone()));
+            }
+            (about, Reply::Status(status)) if status == "QUEUED" => self.queued.push(about),
+            (Sent::Exec, _) => {
+                for (at, about) in std::mem::take(&mut self.queued).into_iter().enumerate() {
+                    let part = match &reply {
+                        Reply::Array(parts) if at < parts.len() => parts[at].clone(),
+                        Reply::Error(error) => Reply::Error(error.clone()),
+                        _ => Reply::Error("the transaction has not run".to_owned()),
+                    };
+                    self.note(about, part)?;
+                }
+            }
+            (Sent::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
+            (Sent::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
                 self.leave_out("already there (use --replace)", &key);
             }
-            Sent::Key(name) | Sent::More(name) | Sent::Command(name) => {
-                // The arguments would make each unknown command a reason of its own.
-                let reason = error.split(", with args").next().unwrap_or_default();
-                self.leave_out(reason, &name);
+            (Sent::Key(name) | Sent::More(name) | Sent::Command(name), Reply::Error(error)) => {
+                self.leave_out(error, &name);
             }
-            Sent::Library => self.leave_out(error, b"a function library"),
-            // The caller asks for it.
-            Sent::Deadline(_) | Sent::Other => {}
+            (Sent::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
+            (Sent::Key(_), _) => self.summary.keys += 1,
+            (Sent::Library, _) => self.summary.libraries += 1,
+            (Sent::Command(_), _) => self.summary.commands += 1,
+            (Sent::More(_) | Sent::Required | Sent::Question, _) => {}
         }
-        Ok(true)
+        self.latest = reply;
+        Ok(())
     }
-}
-
-/// Returns the place of the deadline in a command, in milliseconds since 1970. Append-only files have deadlines in this form alone.
-fn deadline_in(name: &[u8], words: &[&[u8]]) -> Option<usize> {
-    let at = match name {
-        b"pexpireat" => 2,
-        b"restore" if words.iter().skip(4).any(|word| word.eq_ignore_ascii_case(b"absttl")) => 2,
-        b"set" => words.iter().skip(3).position(|word| word.eq_ignore_ascii_case(b"pxat"))? + 4,
-        _ => return None,
-    };
-    (at < words.len()).then_some(at)
 }

@@ -4,17 +4,38 @@
 //! the server, and a large file does not hold up other clients.
 
 mod backup;
+mod batch;
 mod files;
 mod follow;
 mod import;
-mod newer;
 mod pipe;
+mod progress;
+mod replay;
 mod save;
+mod scratch;
 mod source;
+mod summary;
+
+use std::ops::RangeInclusive;
 
 pub use backup::backup;
-pub use files::import_file;
-pub(crate) use follow::{Following, Progress, Stage, Target};
-pub use import::{Import, ImportError, LeftOut, Summary};
+pub use files::import_files;
+pub use import::{Import, ImportError};
+pub(crate) use progress::{Following, Progress, Stage};
+pub(crate) use replay::{Migration, replay};
 pub(crate) use save::{NAME, Saves, save_all};
 pub(crate) use source::Source;
+pub use source::connect;
+pub use summary::{LeftOut, Summary};
+
+/// Reads a line of `CLUSTER NODES`: id, address, roles, five more words, and the slots of a server that clients use.
+pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
+    let words: Vec<&str> = line.split(' ').collect();
+    let address = words.get(1)?.split('@').next()?.to_owned();
+    let slots = words.get(8..)?.iter().filter_map(|slots| {
+        let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    });
+    let slots: Vec<_> = slots.collect();
+    (!slots.is_empty()).then_some((address, slots))
+}

@@ -119,15 +119,23 @@ async fn save(server: &Handle, folder: PathBuf) -> io::Result<()> {
 /// Writes a file from its pieces. The old one stays until the new one is complete.
 fn write(folder: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let unfinished = folder.join(format!("{NAME}-unfinished"));
-    let file = File::create(&unfinished)?;
+    let written = write_to(&unfinished, pieces).and_then(|()| fs::rename(&unfinished, folder.join(NAME)));
+    if written.is_err() {
+        // It would keep a full disk full. The first error is the one to report.
+        let _ = fs::remove_file(&unfinished);
+    }
+    written.and_then(|()| File::open(folder)?.sync_all())
+}
+
+fn write_to(path: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+    let file = File::create(path)?;
     let (mut writer, mut unsynced) = (Writer::new(BufWriter::new(&file))?, 0);
     loop {
         // The server can end before the file does.
         let (piece, is_last) = pieces.recv().map_err(|_| io::ErrorKind::Interrupted)?;
         writer.add(&piece)?;
         if is_last {
-            writer.finish()?.into_inner()?.sync_all()?;
-            return fs::rename(unfinished, folder.join(NAME));
+            return writer.finish()?.into_inner()?.sync_all();
         }
         unsynced += piece.len();
         if unsynced >= SYNC_AFTER {

@@ -1,7 +1,7 @@
 //! Connections to the Redis that a site follows.
 
-use std::fmt::Write as _;
-use std::io::{self, ErrorKind, Write};
+use std::fmt::{self, Write as _};
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
@@ -22,18 +22,13 @@ pub(crate) struct Source {
 
 impl Source {
     pub(super) fn connect(&self) -> io::Result<TcpStream> {
-        let mut result = Err(io::Error::new(ErrorKind::NotFound, "the host name does not resolve"));
-        for address in (&*self.host, self.port).to_socket_addrs()? {
-            result = TcpStream::connect_timeout(&address, PATIENCE);
-            if result.is_ok() {
-                break;
-            }
-        }
-        result
+        let stream = connect((&*self.host, self.port))?;
+        stream.set_write_timeout(Some(PATIENCE))?;
+        Ok(stream)
     }
 
     /// Authenticates, if there is a password.
-    pub(super) fn log_in(&self, input: &mut Input<TcpStream>, output: &mut TcpStream) -> Result<(), String> {
+    pub(super) fn log_in(&self, input: &mut Input<impl Read>, output: &mut TcpStream) -> Result<(), String> {
         if self.password.is_empty() {
             return Ok(());
         }
@@ -43,23 +38,45 @@ impl Source {
         answer(input).map_err(|error| error.to_string())?.map(|_| ())
     }
 
-    /// Returns the place after the latest change of the Redis, or `None` if it does not tell.
-    pub(super) fn end(&self) -> Option<u64> {
+    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does not tell.
+    pub(super) fn end(&self) -> Option<(Option<String>, u64)> {
         let mut output = self.connect().ok()?;
         output.set_read_timeout(Some(PATIENCE)).ok()?;
         let mut input = Input::new(output.try_clone().ok()?);
         self.log_in(&mut input, &mut output).ok()?;
         request(&mut output, &["INFO", "replication"]).ok()?;
+        let mut history = None;
         loop {
             let line = std::str::from_utf8(input.line().ok()??).ok()?;
+            if let Some(id) = line.strip_prefix("master_replid:") {
+                history = Some(id.to_owned());
+            }
             if let Some(offset) = line.strip_prefix("master_repl_offset:") {
-                return offset.parse().ok();
+                return Some((history, offset.parse().ok()?));
             }
             if line.starts_with('-') {
                 return None;
             }
         }
     }
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host.escape_debug(), self.port)
+    }
+}
+
+/// Connects to a server, with a timeout.
+pub fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    let mut result = Err(io::Error::new(ErrorKind::NotFound, "the host name does not resolve"));
+    for address in address.to_socket_addrs()? {
+        result = TcpStream::connect_timeout(&address, PATIENCE);
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
 }
 
 pub(super) fn request(output: &mut TcpStream, words: &[&str]) -> io::Result<()> {
@@ -72,7 +89,7 @@ pub(super) fn request(output: &mut TcpStream, words: &[&str]) -> io::Result<()> 
 }
 
 /// Reads a reply of one line, or its error.
-pub(super) fn answer(input: &mut Input<TcpStream>) -> Result<Result<String, String>, Error> {
+pub(super) fn answer(input: &mut Input<impl Read>) -> Result<Result<String, String>, Error> {
     loop {
         match input.line()? {
             None => return Ok(Err("the connection was closed".to_owned())),

@@ -1,7 +1,7 @@
 //! `quipu import`: the content of Redis's files.
 
 use std::fs;
-use std::net::TcpStream;
+use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::moving::{Import, ImportError, Summary, import_file};
+use quipu_server::moving::{Import, ImportError, Summary, connect, import_files, with_slots};
 
 use super::connection::Connection;
 use super::sites::Server;
@@ -46,10 +46,10 @@ Examples:
 impl ImportCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let begin = present();
-        interrupt::listen();
+        interrupt::listen_with_sigterm();
         let (mut line, mut summary, mut result) = (LiveLine::new(), Summary::default(), Ok(()));
         for (address, slots) in self.servers()? {
-            let server = TcpStream::connect(&address)
+            let server = connect(&address)
                 .map_err(|error| Exit::usage(format!("no answer from {address}: {error}")))?;
             let mut import = Import::new(server, self.server.requirepass.as_deref(), self.replace)
                 .map_err(|error| Exit::usage(error.to_string()))?;
@@ -81,6 +81,12 @@ impl ImportCommand {
 /// Time between two looks at a server that may not be able to write.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// Time for the server's first replies.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The number of slots of a cluster.
+const SLOTS: usize = 16_384;
+
 /// The slots of a server.
 type Slots = Vec<RangeInclusive<u16>>;
 
@@ -89,48 +95,43 @@ impl ImportCommand {
     fn servers(&self) -> Result<Vec<(String, Option<Slots>)>, Exit> {
         let address = &self.server.server;
         let failed = |error| Exit::usage(format!("no answer from {address}: {error}"));
-        let mut connection = Connection::open(address).map_err(failed)?;
+        let mut connection = Connection::new(connect(address).map_err(failed)?);
+        connection.set_patience(TIMEOUT).map_err(failed)?;
         if let Some(password) = self.server.requirepass.as_ref().filter(|password| !password.is_empty()) {
             // If it is wrong, the import says so.
             let _ = connection.ask(&["AUTH", password]);
         }
-        // A server without a cluster refuses.
-        let nodes = connection.ask(&["CLUSTER", "NODES"]).unwrap_or_default().concat();
+        let nodes = match connection.ask(&["CLUSTER", "NODES"]) {
+            Ok(nodes) => nodes.concat(),
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                return Err(failed(error));
+            }
+            // A server without a cluster refuses. The import reports all other errors.
+            Err(_) => return Ok(vec![(address.clone(), None)]),
+        };
         let servers: Vec<_> = nodes.lines().filter_map(with_slots).collect();
-        Ok(if servers.is_empty() { vec![(address.clone(), None)] } else { servers })
+        let served: usize = servers.iter().flat_map(|(_, slots)| slots).map(ExactSizeIterator::len).sum();
+        if served != SLOTS {
+            return Err(Exit::crash(format!(
+                "the cluster serves {served} of {SLOTS} slots: start all its servers first"
+            )));
+        }
+        Ok(servers.into_iter().map(|(address, slots)| (address, Some(slots))).collect())
     }
 
     fn import(&self, import: &mut Import, line: &mut LiveLine) -> Result<(), ImportError> {
-        for file in &self.files {
-            let size = size(file);
-            import_file(import, file, &mut |summary, read| {
-                line.tell(|| progress(summary, &format!("{} of {} MB", read >> 20, size >> 20)));
-                interrupt::flow()
-            })?;
-            if interrupt::is_asked() {
-                break;
-            }
-        }
-        Ok(())
+        let size: u64 = self.files.iter().map(|file| size(file)).sum();
+        import_files(import, &self.files, &mut |summary, read| {
+            line.tell(|| format!("{}, {} of {} MB", contents(summary), read.min(size) >> 20, size >> 20));
+            interrupt::flow()
+        })
     }
-}
-
-/// Reads a line of `CLUSTER NODES`: id, address, roles, five more words, and the slots of a server that clients use.
-fn with_slots(line: &str) -> Option<(String, Option<Slots>)> {
-    let words: Vec<&str> = line.split(' ').collect();
-    let address = words.get(1)?.split('@').next()?.to_owned();
-    let slots = words.get(8..)?.iter().filter_map(|slots| {
-        let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
-        Some(first.parse().ok()?..=last.parse().ok()?)
-    });
-    let slots: Slots = slots.collect();
-    (!slots.is_empty()).then_some((address, Some(slots)))
 }
 
 /// Says why an import stands still, until it has ended. A server that cannot write its log replies to earlier writes only when it can.
 fn watch(address: &str, password: &str, end: &Receiver<()>) {
     let refusal = || {
-        let mut connection = Connection::open(address)?;
+        let mut connection = Connection::new(connect(address)?);
         connection.set_patience(LOOK_EVERY)?;
         if !password.is_empty() {
             connection.ask(&["AUTH", password])?;
@@ -157,14 +158,6 @@ fn size(path: &Path) -> u64 {
     }
 }
 
-fn progress(summary: &Summary, read: &str) -> String {
-    if summary.checked > 0 {
-        format!("{}; checking expiry times, {} keys so far", contents(summary), summary.checked)
-    } else {
-        format!("{}, {read}", contents(summary))
-    }
-}
-
 /// Says what is imported.
 fn contents(summary: &Summary) -> String {
     let mut parts = vec![format!("{} keys", summary.keys)];
@@ -182,8 +175,7 @@ fn report(summary: &Summary, seconds: f64) {
         say(format!("{} keys had expired", summary.expired));
     }
     for (reason, left_out) in &summary.left_out {
-        let more = if left_out.count > left_out.names.len() as u64 { ", ..." } else { "" };
-        complain(format!("left out: {} ({reason}): {}{more}", left_out.count, left_out.names.join(", ")));
+        complain(format!("left out: {}", left_out.describe(reason)));
     }
 }
 
@@ -197,6 +189,7 @@ fn json(summary: &Summary, error: Option<&ImportError>) -> String {
         "commands": summary.commands,
         "expired": summary.expired,
         "left_out": left_out.collect::<Vec<_>>(),
+        "interrupted": interrupt::is_asked(),
         "error": error.map(ToString::to_string),
     })
     .to_string()

@@ -3,6 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 
+use crate::ranges::Machine;
 use crate::{Client, Site, wait_for};
 
 /// A file without a checksum, up to its keys and after them.
@@ -17,9 +18,13 @@ struct Source(TcpListener);
 impl Source {
     /// Lets a site follow this source.
     fn follow(site: &Site) -> (Self, Client) {
+        Self::follow_at(site.client())
+    }
+
+    fn follow_at(mut client: Client) -> (Self, Client) {
         let source = Self(TcpListener::bind("127.0.0.1:0").unwrap());
         source.0.set_nonblocking(true).unwrap();
-        let (port, mut client) = (source.0.local_addr().unwrap().port(), site.client());
+        let port = source.0.local_addr().unwrap().port();
         client.expect(&[(&format!("REPLICAOF 127.0.0.1 {port}"), "+OK")]);
         (source, client)
     }
@@ -52,7 +57,7 @@ impl Source {
 }
 
 /// Returns a command as a server sends it.
-fn request(line: &str) -> String {
+pub(crate) fn request(line: &str) -> String {
     let words: Vec<String> = line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
     format!("*{}\r\n{}", words.len(), words.concat())
 }
@@ -164,4 +169,107 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     }
     client.until("XINFO GROUPS x", |reply| reply.ends_with("\"entries-read\" :2 \"lag\" :1]]"));
     client.expect(&[("XREADGROUP GROUP g ann STREAMS x >", "*[*[\"x\" *[*[\"3-1\" *[\"f\" \"c\"]]]]]")]);
+}
+
+/// Asks for the end, tells the offset as the source, and returns the reply.
+fn end(source: &Source, client: &mut Client, info: &str) -> String {
+    client.send(b"REPLICAOF NO ONE\r\n");
+    source.accept("INFO").write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes()).unwrap();
+    client.reply()
+}
+
+/// Sends commands, and returns the line of `INFO` with the offset after them.
+fn stream(link: &mut TcpStream, lines: &str) -> String {
+    let bytes: String = lines.split("; ").map(request).collect();
+    link.write_all(bytes.as_bytes()).unwrap();
+    format!("master_repl_offset:{}\r\n", bytes.len())
+}
+
+/// The keys `k` and `old`, which have expired in 1970.
+const EXPIRED: &[u8] = b"\xfc\x05\0\0\0\0\0\0\0\x00\x01k\x011\xfc\x05\0\0\0\0\0\0\0\x00\x03old\x011";
+
+#[test]
+fn no_site_expires_a_key_before_the_end_or_a_crash() {
+    for crashes in [false, true] {
+        let mut paris = Site::start("paris", "");
+        let tokyo = Site::join("tokyo", &paris);
+        let (source, mut client) = Source::follow(&paris);
+        let (mut link, mut other) = (source.copy(EXPIRED), tokyo.client());
+        other.until("EXISTS k old", |reply| reply == ":2");
+        let info = stream(&mut link, "PEXPIREAT k 9000000000000");
+        other.until("PEXPIRETIME k", |reply| reply == ":9000000000000");
+        other.expect(&[("TTL old", ":0")]);
+        if crashes {
+            paris.kill();
+            paris.options = format!("--peer 127.0.0.1:{}", tokyo.port);
+            paris.restart();
+            let reply = paris.client().call("REPLICAOF NO ONE");
+            assert!(reply.starts_with("+OK, but a restart has ended the replication"), "{reply}");
+        } else {
+            assert_eq!(end(&source, &mut client, &info), "+OK");
+        }
+        other.until("KEYS *", |reply| reply == "*[\"k\"]");
+        paris.client().expect(&[("PEXPIRETIME k", ":9000000000000"), ("REPLICAOF NO ONE", "+OK")]);
+    }
+}
+
+#[test]
+fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let mut link = source.copy(b"");
+    let lines =
+        "SET a 1; MULTI; INCR a; ARSET array 0 x; SELECT 20; SET far 1; FLUSHDB; SELECT 0; INCR a; EXEC";
+    let info = stream(&mut link, lines);
+    client.until("INFO replication", |reply| reply.contains("master_sync_left_out:2"));
+    site.until_reported("1 (there is no database 20): far");
+    let reply = "+OK, but left out: 1 (ERR unknown command 'ARSET'): ARSET array; left out: 1 (there is no database 20): far";
+    assert_eq!(end(&source, &mut client, &info), reply);
+    client.expect(&[("GET a", "\"3\""), ("DBSIZE", ":1")]);
+    assert!(client.call("INFO replication").contains("last_master_result:OK, but left out"));
+}
+
+#[test]
+fn the_end_is_not_ok_without_a_snapshot_or_a_confirmation() {
+    let site = Site::start("paris", "");
+    let (_source, mut client) = Source::follow(&site);
+    assert!(client.call("REPLICAOF NO ONE").starts_with("+OK, but the snapshot is incomplete"));
+    let (source, mut client) = Source::follow(&site);
+    let _link = source.copy(b"");
+    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.send(b"REPLICAOF NO ONE\r\n");
+    // The source has restarted, and the link has not noticed it.
+    let mut question = source.accept("INFO");
+    question.write_all(b"$43\r\nmaster_replid:other\r\nmaster_repl_offset:0\r\n\r\n").unwrap();
+    assert!(site.client().call("REPLICAOF NO ONE").ends_with("its last changes may be missing"));
+    assert!(client.reply().ends_with("its last changes may be missing"));
+}
+
+#[test]
+fn a_transaction_that_a_lost_link_has_cut_is_requested_again() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let mut link = source.copy(b"");
+    stream(&mut link, "INCR n; MULTI; INCR n");
+    client.until("GET n", |reply| reply == "\"1\"");
+    drop(link);
+    let mut link = source.accept(&format!("\\n{}\\r", request("INCR n").len() + 1));
+    link.write_all(b"+CONTINUE\r\n").unwrap();
+    stream(&mut link, "MULTI; INCR n; INCR n; EXEC; SET done 1");
+    client.until("EXISTS done", |reply| reply == ":1");
+    client.expect(&[("GET n", "\"3\"")]);
+}
+
+#[test]
+fn a_shard_takes_its_part_of_commands_on_several_keys() {
+    let machine = Machine::start("--cores 2");
+    let (source, mut client) = Source::follow_at(machine.client(0));
+    let mut link = source.copy(b"");
+    // The first process has `b`, `c` and `f`, and the second one `a` and `d`.
+    let info = stream(&mut link, "MSET a 1 b 2 c 3 d 4; MULTI; DEL a b; RENAME c f; EXEC; RENAME d c");
+    client.until("INFO replication", |reply| reply.contains("master_sync_left_out:1"));
+    let reply = end(&source, &mut client, &info);
+    assert!(reply.contains("1 (ERR the command reads a key of another shard): RENAME c;"), "{reply}");
+    assert!(reply.ends_with(&format!("has not run REPLICAOF): 127.0.0.1:{}", machine.port + 1)), "{reply}");
+    client.expect(&[("KEYS *", "*[\"f\"]")]);
 }

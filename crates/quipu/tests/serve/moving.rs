@@ -1,5 +1,7 @@
 //! Moving from Redis and to it, with the installed Redis 7.0, and backups.
 
+mod commands;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;

@@ -12,16 +12,16 @@ use crate::{Folder, Site, free_ports, program, wait_for};
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
 
 /// A machine with a process for each range that it holds.
-struct Machine {
+pub(crate) struct Machine {
     child: Child,
     /// The port of range 0.
-    port: u16,
+    pub(crate) port: u16,
     folder: Folder,
     options: String,
 }
 
 impl Machine {
-    fn start(options: &str) -> Self {
+    pub(crate) fn start(options: &str) -> Self {
         let (folder, port) = (Folder::new(), free_ports());
         let child = launch(&folder, port, options);
         Self { child, port, folder, options: options.to_owned() }
@@ -32,7 +32,7 @@ impl Machine {
         Self::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
     }
 
-    fn client(&self, range: u16) -> Client {
+    pub(crate) fn client(&self, range: u16) -> Client {
         Client::connect(self.port + range)
     }
 

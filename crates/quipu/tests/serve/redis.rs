@@ -134,7 +134,7 @@ fn commands_are_described_as_in_redis() {
 /// an integer, `F` any number, `P` a position, `Z` a sorted set, `L` one of equal scores, `E` an end of names, `G` a set of
 /// places, `X` a longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit,
 /// `S` a stream, and `N` an id.
-const FORMS: &str = "\
+pub(crate) const FORMS: &str = "\
     GET K|SET K V|SET K V|SET K V|SET K V NX|SET K V XX GET|SET K V EX 5000|SET K V KEEPTTL|GETSET K V|GETDEL K|GETEX K EX 5000|\
     GETEX K PERSIST|SETNX K V|MSET K V K V|MSETNX K V K V|MGET K K K|APPEND K V|STRLEN K|GETRANGE K P P|SETRANGE K P V|SETBIT K B 1|SETBIT K B 0|SETBIT K B 1|GETBIT K B|BITCOUNT K|BITCOUNT K P P BIT|BITPOS K 0 P|\
     BITPOS K 1 P P BIT|BITOP XOR K K K|BITOP NOT K K|BITFIELD K GET u5 B SET i9 B I INCRBY u3 B I|LCS K K IDX|SORT K ALPHA|INCR K|\
@@ -164,7 +164,7 @@ const FORMS: &str = "\
     XAUTOCLAIM S g d 0 N COUNT 1|XINFO GROUPS S|XINFO STREAM S|XGROUP DELCONSUMER S g c|XGROUP DESTROY S g|COPY S K|EXPIRE S 5000|RENAME S S|DEL S|\
     RENAME K K|RENAMENX K K|COPY K K|COPY K K REPLACE|KEYS *|SCAN 0 COUNT 100|DBSIZE|TOUCH K K|MULTI|EXEC|EXEC|DISCARD|WATCH K";
 
-fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String {
+pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String {
     let word = |word: &str, rng: &mut fastrand::Rng| {
         let choices = match word {
             "K" => "a b c d e f g",

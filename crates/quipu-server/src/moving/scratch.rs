@@ -1,0 +1,99 @@
+//! A store inside `quipu import` that replays an append-only file, so that the server receives only the result.
+//!
+//! The commands then cannot touch the server's other keys, and can combine keys of several shards.
+
+use std::collections::VecDeque;
+use std::io::{self, Read};
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_rdb::Writer;
+use quipu_store::{FORMAT, Output, Replies, Reply, Store};
+
+use crate::clock;
+
+/// Size of the chunks in which the result is read, in bytes.
+const CHUNK: usize = 128 << 10;
+
+/// The store. It understands the commands that an import sends to a server.
+pub(super) struct Scratch {
+    store: Store,
+    /// The database of scripts.
+    database: usize,
+    replies: VecDeque<Reply>,
+}
+
+impl Scratch {
+    pub(super) fn new() -> Self {
+        let mut store = Store::new(ReplicaId::new(NodeName::new("import"), 1), fastrand::u64(..));
+        store.write_format(FORMAT);
+        store.set_time(clock::wall());
+        store.forget_recent(|_, _| true, true);
+        Self { store, database: 0, replies: VecDeque::new() }
+    }
+
+    pub(super) fn send(&mut self, words: &[&[u8]]) {
+        let mut out = Replies::default();
+        if let Err(error) = self.execute(words, &mut out) {
+            out.error(&error);
+        }
+        self.store.select_all();
+        self.replies.push_back(out.take().pop().unwrap_or(Reply::Null));
+        // Nobody needs the changes, or what they have removed.
+        self.store.take_frames().for_each(drop);
+        drop(self.store.take_remains());
+    }
+
+    fn execute(&mut self, words: &[&[u8]], out: &mut Replies) -> Result<(), String> {
+        let database = |word| String::from_utf8_lossy(word).parse().unwrap_or(usize::MAX);
+        match (&words[0].to_ascii_lowercase()[..], &words[1..]) {
+            (b"quipu.replay", [number, words @ ..]) if !words.is_empty() => {
+                self.store.select(database(number))?;
+                self.store.replay(words)?;
+            }
+            (b"select", [number]) => self.database = database(number),
+            (b"function", arguments @ [_, ..]) => self.store.function(arguments, out),
+            (b"script", [name, text]) if name.eq_ignore_ascii_case(b"load") => {
+                _ = self.store.load_script(text)?
+            }
+            (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
+            _ => {
+                self.store.select(self.database)?;
+                self.store.execute(words, out);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn receive(&mut self) -> Reply {
+        self.replies.pop_front().unwrap_or(Reply::Null)
+    }
+
+    /// Returns the content as an RDB file.
+    pub(super) fn into_file(mut self) -> io::Result<impl Read> {
+        self.store.begin_save();
+        let mut head = Vec::new();
+        Writer::new(&mut head)?;
+        Ok(Saved { store: self.store, chunk: head.into() })
+    }
+}
+
+/// An RDB file that is made while it is read.
+struct Saved {
+    store: Store,
+    chunk: VecDeque<u8>,
+}
+
+impl Read for Saved {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty()
+            && let Some((chunk, is_last)) = self.store.save_piece(CHUNK)
+        {
+            self.chunk = chunk.into();
+            if is_last {
+                // The end of a file without a checksum.
+                self.chunk.extend(b"\xff\0\0\0\0\0\0\0\0");
+            }
+        }
+        self.chunk.read(bytes)
+    }
+}

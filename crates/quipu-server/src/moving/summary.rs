@@ -1,0 +1,83 @@
+//! The result of an import or of following a Redis.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// Maximum number of keys that a summary names for each reason.
+const NAMED: usize = 10;
+
+/// Maximum number of reasons. Some errors contain the name of their key.
+const MAX_REASONS: usize = 50;
+
+/// Maximum length of a name or reason, in bytes.
+pub(super) const MAX_NAME: usize = 200;
+
+/// The result of an import so far.
+#[derive(Clone, Debug, Default)]
+pub struct Summary {
+    /// Number of imported keys.
+    pub keys: u64,
+    /// Number of libraries of functions.
+    pub libraries: u64,
+    /// Number of commands.
+    pub commands: u64,
+    /// Number of keys that had expired.
+    pub expired: u64,
+    /// Everything that the server lacks, by reason.
+    pub left_out: BTreeMap<String, LeftOut>,
+}
+
+/// Keys or commands that are left out for one reason.
+#[derive(Clone, Debug, Default)]
+pub struct LeftOut {
+    /// Their number.
+    pub count: u64,
+    /// The names of the first ones.
+    pub names: Vec<String>,
+}
+
+impl LeftOut {
+    /// Returns the count, the reason and the first names as one line.
+    pub fn describe(&self, reason: &str) -> impl fmt::Display + use<> {
+        let colon = if self.names.is_empty() { "" } else { ": " };
+        let more = if self.names.len() == NAMED && self.count > NAMED as u64 { ", ..." } else { "" };
+        format!("{} ({reason}){colon}{}{more}", self.count, self.names.join(", "))
+    }
+}
+
+impl Summary {
+    /// Adds the result of another server.
+    pub fn add(&mut self, other: &Self) {
+        self.keys += other.keys;
+        self.libraries = self.libraries.max(other.libraries);
+        self.commands += other.commands;
+        self.expired += other.expired;
+        for (reason, more) in &other.left_out {
+            let left_out = self.left_out.entry(reason.clone()).or_default();
+            left_out.count += more.count;
+            left_out
+                .names
+                .extend(more.names.iter().take(NAMED.saturating_sub(left_out.names.len())).cloned());
+        }
+    }
+
+    /// Returns the number of keys and commands that are left out.
+    pub(super) fn total_left_out(&self) -> u64 {
+        self.left_out.values().map(|left_out| left_out.count).sum()
+    }
+
+    /// Counts keys or commands that are left out. `name` can be empty.
+    pub(super) fn leave_out(&mut self, reason: &str, name: &[u8], count: u64) {
+        let reason = &reason[..reason.floor_char_boundary(MAX_NAME)];
+        let has_room = self.left_out.len() < MAX_REASONS || self.left_out.contains_key(reason);
+        let left_out =
+            self.left_out.entry(if has_room { reason } else { "other errors" }.to_owned()).or_default();
+        left_out.count += count;
+        if left_out.names.len() < NAMED && !name.is_empty() {
+            let name = name[..name.len().min(MAX_NAME)].escape_ascii().to_string();
+            if !left_out.names.contains(&name) {
+                left_out.names.push(name);
+            }
+        }
+    }
+}
