@@ -53,7 +53,7 @@ impl Scratch {
             (b"select", [number]) => self.database = database(number),
             (b"function", arguments @ [_, ..]) => self.store.function(arguments, out),
             (b"script", [name, text]) if name.eq_ignore_ascii_case(b"load") => {
-                _ = self.store.load_script(text)?
+                _ = self.store.load_script(text)?;
             }
             (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
             _ => {

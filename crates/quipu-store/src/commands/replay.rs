@@ -36,6 +36,7 @@ const POSITIONAL: [&str; 9] =
     ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
 
 type Words<'a> = Vec<Cow<'a, [u8]>>;
+type Options<'a> = Vec<&'a [u8]>;
 
 /// The commands that stand for one command of the source.
 #[derive(Debug, Default)]
@@ -281,11 +282,7 @@ impl Store {
 }
 
 /// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` words. Returns the list and the options.
-fn listed<'a, 'b>(
-    words: &'b [&'a [u8]],
-    name: &str,
-    width: usize,
-) -> Option<(&'b [&'a [u8]], Vec<&'a [u8]>)> {
+fn listed<'a, 'b>(words: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Options<'a>)> {
     let at = words.iter().position(|word| is(word, name))?;
     let length = number(words.get(at + 1)?)?.checked_mul(width)?;
     let (list, after) = words[at + 2..].split_at_checked(length)?;

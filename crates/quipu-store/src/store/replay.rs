@@ -174,7 +174,7 @@ impl Store {
         match (change, change.field()) {
             (Change::Step { by, .. }, field) => self.note_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
-                self.replay.forget_increment(key, field)
+                self.replay.forget_increment(key, field);
             }
             _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
                 self.replay.edit(key, None, |note| {

@@ -213,7 +213,7 @@ fn acknowledge<'a>(mut all: Translation<'a>, key: &'a [u8], stream: &Stream, ids
     for group in stream.groups().filter(|_| !ids.is_empty()) {
         all = with_ids(all, &[b"XACK", key], ids);
         if let Some(call) = all.calls.last_mut() {
-            call.words.insert(2, group.name.to_vec().into());
+            call.words.insert(2, group.name.clone().into());
         }
     }
     all
