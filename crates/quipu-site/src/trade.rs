@@ -115,6 +115,10 @@ impl Site {
             }
             let left = buyers.iter().filter(|(buyer, _)| refused.iter().all(|(refused, _)| refused != buyer));
             let wanted = left.fold(0, |sum: i64, (_, wanted)| sum.saturating_add(*wanted));
+            if buyers.iter().any(|(_, wanted)| *wanted <= stock.here) {
+                // Time alone can make the pieces of a new stock available.
+                self.store.note_ready(&name);
+            }
             let next =
                 if wanted > 0 { self.next_round(&round, (wanted - stock.here).max(0), now) } else { round };
             self.trade.rounds.insert(name, next);

@@ -101,7 +101,7 @@ impl Store {
                 // The client must not wait for ever.
                 Err(_) => true,
             },
-            What::Pieces(count) => self.stock(name).here >= *count,
+            What::Pieces(count) => self.can_take_stock(name, *count),
             What::Element => self.get(name).and_then(Content::kind) == Some(Kind::List),
             What::Member => self.get(name).and_then(Content::kind) == Some(Kind::Scores),
             What::Entries(place) => {

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
-use super::keys::copy_key;
+use super::keys::rename_key;
 use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is};
 use crate::databases::DATABASES;
@@ -81,10 +81,7 @@ pub(super) fn move_key(
     if to == arguments[0] {
         return Err(SAME);
     }
-    let is_moved = store.get(&to).is_none() && copy_key(store, arguments[0], &to);
-    if is_moved {
-        store.clear(arguments[0]);
-    }
+    let is_moved = store.get(&to).is_none() && rename_key(store, arguments[0], &to)?;
     out.integer(i64::from(is_moved));
     Ok(())
 }

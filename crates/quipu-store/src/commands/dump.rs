@@ -113,6 +113,7 @@ impl Store {
                 while let (Some(field), Some(value)) = (fields.next(), fields.next()) {
                     self.write_field(key, field, value);
                 }
+                self.renew_stock(key);
             }
             Value::Scores(members, scores) => {
                 let members = members.iter().zip(scores.iter().copied());

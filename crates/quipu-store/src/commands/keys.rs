@@ -297,6 +297,7 @@ impl Plain {
             Value::String(value) => store.write(key, value, false),
             Value::Other(part) => part.write_to(store, key),
         }
+        store.renew_stock(key);
         if self.deadline != NEVER {
             store.expire_at(key, real_deadline(self.deadline));
         }
@@ -306,6 +307,16 @@ impl Plain {
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
 pub(super) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     Plain::of(store, from).map(|content| content.write_to(store, to)).is_some()
+}
+
+/// Does the same, and removes the other key.
+pub(super) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bool, Failure> {
+    store.check_stock_stays(from)?;
+    let exists = copy_key(store, from, to);
+    if exists {
+        store.clear(from);
+    }
+    Ok(exists)
 }
 
 /// Removes the content of a key, so that new content can follow.
@@ -322,8 +333,8 @@ pub(super) fn rename(
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
     store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
-    if arguments[0] != arguments[1] && copy_key(store, arguments[0], arguments[1]) {
-        store.clear(arguments[0]);
+    if arguments[0] != arguments[1] {
+        rename_key(store, arguments[0], arguments[1])?;
     }
     out.status("OK");
     Ok(())
@@ -336,8 +347,8 @@ pub(super) fn renamenx(
 ) -> Result<(), Failure> {
     store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
     let free = store.get(arguments[1]).is_none();
-    if free && copy_key(store, arguments[0], arguments[1]) {
-        store.clear(arguments[0]);
+    if free {
+        rename_key(store, arguments[0], arguments[1])?;
     }
     out.integer(i64::from(free));
     Ok(())

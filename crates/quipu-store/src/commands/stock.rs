@@ -82,8 +82,13 @@ pub(super) fn stock(
             if stock.here < count {
                 return Err(Failure::from(format!("ERR this site has only {} to give", stock.here)));
             }
-            if !store.give_stock(key, count, site) {
+            if store.linked_folder(site).is_none() {
                 return Err(Failure::new("ERR no linked site has this name: QUIPU.MEMBERS lists the sites"));
+            }
+            if !store.give_stock(key, count, site) {
+                return Err(Failure::new(
+                    "TRYAGAIN the stock was just created at a site whose clock is ahead",
+                ));
             }
             out.integer(stock.here - count);
         }
@@ -103,10 +108,9 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Arguments<'_>) -> Re
         },
         _ => return Err(Failure::wrong_number("quipu.stock")),
     };
-    if store.stock(key).here < count {
+    if store.take_stock(key, count).is_none() {
         return Ok(None);
     }
-    store.take_stock(key, count);
     if let Some(id) = id {
         store.refresh(&sold);
         store.count_once(&sold, id, count);

@@ -5,6 +5,11 @@
 //! own part, and the sum of all parts is what is left.
 //!
 //! A part belongs to a folder and not to a name: a copied folder has the same name, and must not sell the same pieces.
+//!
+//! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it. Since format 6, each piece
+//! therefore belongs to a *generation*. The first `ADD` writes its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of
+//! its parts end with that. Whatever removes a piece also removes the marker, which is never written again. Parts without their marker
+//! cannot be sold.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,6 +18,17 @@ use super::Store;
 use crate::commands::{Failure, RESERVED};
 use crate::lean;
 use crate::number::{Number, parse_integer};
+use crate::times::interval;
+
+/// The first format with generations.
+const GENERATIONS: u8 = 6;
+
+/// Number of hexadecimal digits of the time at which a generation began, and of the random number that follows it.
+const DIGITS: usize = 12;
+
+/// Longest time for which a site waits until its clock has reached the beginning of a generation, in milliseconds. A later beginning
+/// is from a clock that was wrong.
+const MAX_WAIT: u64 = 20_000;
 
 /// The data folders from whose parts sites sell.
 #[derive(Clone, Debug, Default)]
@@ -32,8 +48,36 @@ pub struct Stock {
     pub here: i64,
     /// The parts of the other members.
     pub others: BTreeMap<String, i64>,
-    /// The pieces that nobody can sell: those of copied folders and forgotten sites.
+    /// The pieces that nobody can sell: those of copied folders and forgotten sites, and those added to a stock that was removed.
     pub lost: i64,
+}
+
+/// The fields of a stock.
+#[derive(Default)]
+struct Parts {
+    /// The generations that have a marker, ascending.
+    generations: Vec<String>,
+    /// The parts that can be sold.
+    valid: Vec<Part>,
+    /// The sum of the other parts. Both halves of a gift cancel out.
+    removed: i64,
+}
+
+/// The pieces of one generation that may be sold with one folder.
+struct Part {
+    /// The site that ran with the folder when the part was made.
+    site: String,
+    folder: u64,
+    /// The name of the marker, or an empty one if the stock is older than format 6.
+    generation: String,
+    count: i64,
+}
+
+impl Part {
+    /// Returns the name of the field.
+    fn name(&self) -> String {
+        name_of(&self.site, self.folder, &self.generation)
+    }
 }
 
 impl Folders {
@@ -90,19 +134,17 @@ impl Store {
 
     /// Returns a stock. Without the key there is nothing left.
     pub(crate) fn stock_at(&self, name: &[u8]) -> Result<Stock, Failure> {
+        let Parts { valid, removed, .. } = self.parts(name)?;
         let others = lean::collect(self.other_sites().map(|site| (site, 0)));
-        let mut stock = Stock { others, ..Stock::default() };
-        let Some(fields) = self.fields(name)? else { return Ok(stock) };
-        for (field, value) in fields.pairs(&self.lives) {
-            let (site, folder) = part_of(field).ok_or(Failure::WRONG_TYPE)?;
-            // A sale at the same time as a removal of the key leaves a negative part.
-            let part = parse_integer(&value).unwrap_or(0).max(0);
-            let sum = match self.owner_of(site, folder).and_then(|owner| stock.others.get_mut(owner)) {
+        let mut stock = Stock { here: 0, others, lost: removed.max(0) };
+        for Part { site, folder, count, .. } in valid {
+            let sum = match self.owner_of(&site, folder).and_then(|owner| stock.others.get_mut(owner)) {
                 _ if self.folders.own.contains(&folder) => &mut stock.here,
                 Some(others) => others,
                 None => &mut stock.lost,
             };
-            *sum = sum.saturating_add(part);
+            // Without generations, a sale at the same time as a removal of the key leaves a negative part.
+            *sum = sum.saturating_add(count.max(0));
         }
         Ok(stock)
     }
@@ -127,48 +169,136 @@ impl Store {
     /// Adds pieces to this site's part.
     pub(crate) fn add_stock(&mut self, name: &[u8], count: i64) {
         self.refresh(name);
-        let part = name_of(self.id().node.as_str(), self.folder());
-        let value = self
-            .field(name, part.as_bytes())
-            .ok()
-            .flatten()
-            .and_then(|shown| shown.to_bytes()?.to_vec().into());
+        let Parts { generations, valid, .. } = self.parts(name).unwrap_or_default();
+        let generation = match generations.into_iter().find(|generation| self.has_reached(generation)) {
+            Some(generation) => generation,
+            None if self.format < GENERATIONS || valid.iter().any(|part| part.generation.is_empty()) => {
+                String::new()
+            }
+            None => self.begin_generation(name),
+        };
+        let field = name_of(self.id().node.as_str(), self.folder(), &generation);
         // What is missing was sold from a stock that others had removed.
-        let missing = value.and_then(|value: Vec<u8>| parse_integer(&value)).unwrap_or(0).min(0);
-        self.step_field(name, part.as_bytes(), Number::from(count - missing));
+        let missing = valid.iter().find(|part| part.name() == field).map_or(0, |part| part.count.min(0));
+        self.step_field(name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
     }
 
-    /// Takes pieces from this site's parts, which have enough.
-    pub(crate) fn take_stock(&mut self, name: &[u8], mut count: i64) {
+    /// Takes pieces from this site's parts, and returns how many are of each generation. Takes none if it has too few for now.
+    pub(crate) fn take_stock(&mut self, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
+        let own = self.parts_for(name, count)?;
         self.refresh(name);
-        let fields =
-            self.fields(name).ok().flatten().into_iter().flat_map(|fields| fields.pairs(&self.lives));
-        let own = fields.filter(|(field, _)| {
-            part_of(field).is_some_and(|(_, folder)| self.folders.own.contains(&folder))
-        });
-        let own: Vec<(Vec<u8>, i64)> =
-            own.map(|(field, value)| (field.to_vec(), parse_integer(&value).unwrap_or(0))).collect();
-        for (field, part) in own {
-            let taken = part.clamp(0, count);
+        let mut all = Vec::new();
+        for part in own {
+            let taken = part.count.min(count);
             if taken > 0 {
-                self.step_field(name, &field, Number::from(-taken));
+                self.step_field(name, part.name().as_bytes(), Number::from(-taken));
+                all.push((part.generation, taken));
                 count -= taken;
             }
         }
         self.folders.has_traded = true;
+        Some(all)
     }
 
-    /// Moves pieces from this site's part to that of another site. This site must have them. Returns false if the other site is not
-    /// linked.
+    /// Moves pieces from this site's part to that of another site. Returns false if the other site is not linked, or this one has too
+    /// few for now.
     pub fn give_stock(&mut self, name: &[u8], count: i64, site: &str) -> bool {
-        // An earlier release has no number.
-        let folder =
-            self.folders.others.get(site).copied().filter(|folder| *folder > 0 && self.is_present(site));
-        if let Some(folder) = folder {
-            self.take_stock(name, count);
-            self.step_field(name, name_of(site, folder).as_bytes(), Number::from(count));
+        let Some(folder) = self.linked_folder(site) else { return false };
+        let Some(taken) = self.take_stock(name, count) else { return false };
+        for (generation, count) in taken {
+            self.step_field(name, name_of(site, folder, &generation).as_bytes(), Number::from(count));
         }
-        folder.is_some()
+        true
+    }
+
+    /// Returns the folder of a linked site. An earlier release has none.
+    pub(crate) fn linked_folder(&self, site: &str) -> Option<u64> {
+        self.folders.others.get(site).copied().filter(|folder| *folder > 0 && self.is_present(site))
+    }
+
+    /// Refuses another name for a stock of which others have pieces. They could be selling these under the old name.
+    pub(crate) fn check_stock_stays(&self, name: &[u8]) -> Result<(), Failure> {
+        let Ok(parts) = self.parts(name) else { return Ok(()) };
+        // Any other hash can have fields that look like parts without a generation.
+        let is_part =
+            |part: &Part| !part.generation.is_empty() || self.other_sites().any(|site| site == part.site);
+        match parts
+            .valid
+            .iter()
+            .find(|part| part.count > 0 && !self.folders.own.contains(&part.folder) && is_part(part))
+        {
+            Some(Part { site, .. }) => Err(Failure::from(format!(
+                "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Gives a stock that was just copied to a key a generation of its own. The old markers could bring back what was removed.
+    pub(crate) fn renew_stock(&mut self, name: &[u8]) {
+        let Some(parts) = self.parts(name).ok().filter(|parts| !parts.generations.is_empty()) else { return };
+        let generation = if self.format < GENERATIONS { String::new() } else { self.begin_generation(name) };
+        for marker in &parts.generations {
+            self.clear_field(name, marker.as_bytes());
+        }
+        for part in parts.valid {
+            self.clear_field(name, part.name().as_bytes());
+            self.step_field(
+                name,
+                name_of(&part.site, part.folder, &generation).as_bytes(),
+                Number::from(part.count),
+            );
+        }
+    }
+
+    /// Returns true if this site can sell pieces now.
+    pub(crate) fn can_take_stock(&self, name: &[u8], count: i64) -> bool {
+        self.parts_for(name, count).is_some()
+    }
+
+    /// Returns the parts from which this site can sell now, if they have enough.
+    fn parts_for(&self, name: &[u8], count: i64) -> Option<Vec<Part>> {
+        let mut own = self.parts(name).ok()?.valid;
+        own.retain(|part| {
+            part.count > 0 && self.folders.own.contains(&part.folder) && self.has_reached(&part.generation)
+        });
+        (own.iter().fold(0, |sum: i64, part| sum.saturating_add(part.count)) >= count).then_some(own)
+    }
+
+    /// Reads the fields of a stock. Without the key there are none.
+    fn parts(&self, name: &[u8]) -> Result<Parts, Failure> {
+        let (mut generations, mut valid) = (Vec::new(), Vec::new());
+        for (field, value) in self.fields(name)?.into_iter().flat_map(|fields| fields.pairs(&self.lives)) {
+            let field = std::str::from_utf8(field).map_err(|_| Failure::WRONG_TYPE)?;
+            if beginning_of(field).is_some() {
+                generations.push(field.to_owned());
+            } else {
+                valid.push(part_of(field, parse_integer(&value).unwrap_or(0)).ok_or(Failure::WRONG_TYPE)?);
+            }
+        }
+        lean::sort(&mut generations);
+        // A generation begins only where there are no older parts, so these remain of a stock that was removed.
+        let is_removed = |part: &mut Part| {
+            !(generations.contains(&part.generation) || generations.is_empty() && part.generation.is_empty())
+        };
+        let removed =
+            valid.extract_if(.., is_removed).fold(0, |sum: i64, part| sum.saturating_add(part.count));
+        Ok(Parts { generations, valid, removed })
+    }
+
+    /// Writes the marker of a new generation, and returns its name.
+    fn begin_generation(&mut self, name: &[u8]) -> String {
+        let mask = (1 << (4 * DIGITS)) - 1;
+        let (time, random) = (interval(self.now).max(self.passed(name)), self.rng.u64(..) ^ self.folder());
+        let marker = format!("@{:0DIGITS$x}{:0DIGITS$x}", time & mask, random & mask);
+        self.write_field(name, marker.as_bytes(), b"0");
+        marker
+    }
+
+    /// Returns true if this site's clock has reached the beginning of a generation. Until then, a deadline of an earlier stock could
+    /// remove a sale, and leave the marker and the pieces.
+    fn has_reached(&self, generation: &str) -> bool {
+        beginning_of(generation).is_none_or(|time| time <= self.now || time - self.now > MAX_WAIT)
     }
 
     /// Returns the site that runs with a folder, if that is known. `site` is the one that ran with it when its part was made.
@@ -188,12 +318,22 @@ impl Store {
     }
 }
 
-fn name_of(site: &str, folder: u64) -> String {
-    format!("{site}:{folder:016x}")
+fn name_of(site: &str, folder: u64, generation: &str) -> String {
+    format!("{site}:{folder:016x}{generation}")
 }
 
-/// Returns the site and the folder of a part.
-fn part_of(field: &[u8]) -> Option<(&str, u64)> {
-    let (site, folder) = std::str::from_utf8(field).ok()?.rsplit_once(':')?;
-    Some((site, u64::from_str_radix(folder, 16).ok().filter(|_| folder.len() == 16)?))
+/// Reads the field of a part.
+fn part_of(field: &str, count: i64) -> Option<Part> {
+    let (site, rest) = field.rsplit_once(':')?;
+    let (folder, generation) = rest.split_at_checked(16)?;
+    let folder = u64::from_str_radix(folder, 16).ok()?;
+    let is_valid = generation.is_empty() || beginning_of(generation).is_some();
+    is_valid.then(|| Part { site: site.to_owned(), folder, generation: generation.to_owned(), count })
+}
+
+/// Returns the time at which a generation began, if this is the name of a marker.
+fn beginning_of(marker: &str) -> Option<u64> {
+    let is_valid =
+        |digits: &&str| digits.len() == 2 * DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    u64::from_str_radix(&marker.strip_prefix('@').filter(is_valid)?[..DIGITS], 16).ok()
 }

@@ -1,10 +1,14 @@
 //! Stocks that two sites change at the same time.
 
-use super::{FORMAT, Reply, Sites};
+use super::{BEGIN, FORMAT, Replies, Reply, Sites, lines};
 
 /// Returns two linked sites, of which the first has ten pieces.
 fn shops() -> Sites {
-    let mut sites = Sites::of(FORMAT);
+    shops_of(FORMAT)
+}
+
+fn shops_of(format: u8) -> Sites {
+    let mut sites = Sites::of(format);
     for (site, other) in [(0, "b"), (1, "a")] {
         sites.stores[site].set_folders(vec![site as u64 + 1]);
         sites.stores[site].note_linked(other, true);
@@ -57,4 +61,149 @@ fn a_repeated_sale_counts_once() {
     assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 2 ID order:7"), Reply::Integer(8));
     assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
     assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
+}
+
+#[test]
+fn a_gift_beside_any_removal_is_no_part_of_the_next_stock() {
+    for removal in [
+        "DEL k",
+        "UNLINK k",
+        "FLUSHALL",
+        "FLUSHDB",
+        "PEXPIRE k 0",
+        "SET k text; DEL k",
+        "SET j 1; RENAME j k; DEL k",
+    ] {
+        let mut sites = shops();
+        sites.call(0, "QUIPU.STOCK GIVE k 7 b");
+        sites.call(0, "QUIPU.STOCK TAKE k 1");
+        lines(removal).for_each(|line| _ = sites.call(1, line));
+        sites.call(1, "QUIPU.STOCK ADD k 3");
+        assert_eq!(shown(&mut sites), [(0, 3), (3, 3)], "{removal}");
+        assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 4"), Reply::Null);
+    }
+}
+
+#[test]
+fn an_addition_beside_a_removal_is_shown_as_lost() {
+    let mut sites = shops();
+    sites.call(0, "QUIPU.STOCK ADD k 5");
+    sites.call(1, "DEL k");
+    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+    assert_eq!(sites.stores[1].stock(b"k").lost, 5);
+}
+
+#[test]
+fn a_sale_after_an_unknown_deadline_brings_no_pieces_back() {
+    let mut sites = shops();
+    sites.call(1, "PEXPIRE k 1000");
+    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 2000));
+    sites.call(0, "QUIPU.STOCK TAKE k 1");
+    sites.call(1, "QUIPU.STOCK ADD k 3");
+    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+}
+
+/// The deadline would remove the sale, and leave the gift.
+#[test]
+fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
+    let mut sites = shops();
+    sites.call(0, "PEXPIRE k 1000");
+    sites.stores[0].set_time(BEGIN + 2000);
+    sites.call(0, "QUIPU.STOCK ADD k 3");
+    sites.call(0, "QUIPU.STOCK GIVE k 3 b");
+    sites.heal();
+    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 3"), Reply::Null);
+    sites.stores[1].set_time(BEGIN + 2000);
+    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 3"), Reply::Integer(0));
+    assert_eq!(shown(&mut sites), [(0, 0); 2]);
+}
+
+#[test]
+fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
+    let mut sites = shops();
+    for words in [["RENAME", "k", "j"], ["RENAMENX", "k", "j"], ["MOVE", "k", "1"]] {
+        let mut replies = Replies::default();
+        sites.stores[1].execute(&words.map(str::as_bytes), &mut replies);
+        assert!(matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units")));
+    }
+    sites.call(0, "RENAME k j");
+    sites.call(0, "RENAME j k");
+    assert_eq!(shown(&mut sites), [(10, 10), (0, 10)]);
+}
+
+#[test]
+fn a_gift_beside_a_restore_is_no_part_of_the_restored_stock() {
+    for is_dump in [false, true] {
+        let mut sites = shops();
+        let Reply::Bulk(dump) = sites.call(1, "DUMP k") else { panic!("the key exists") };
+        sites.call(1, "COPY k saved");
+        sites.call(0, "QUIPU.STOCK GIVE k 7 b");
+        if is_dump {
+            sites.stores[1].execute(&[b"RESTORE", b"k", b"0", &dump, b"REPLACE"], &mut Replies::default());
+        } else {
+            sites.call(1, "COPY saved k REPLACE");
+        }
+        assert_eq!(shown(&mut sites), [(10, 10), (0, 10)]);
+    }
+}
+
+#[test]
+fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
+    let mut sites = shops_of(5);
+    let Reply::Array(fields) = sites.call(0, "HKEYS k") else { panic!("a stock is a hash") };
+    assert_eq!(fields, [Reply::Bulk(b"a:0000000000000001".to_vec())]);
+    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+    sites.call(1, "QUIPU.STOCK ADD k 2");
+    assert_eq!(shown(&mut sites), [(10, 12), (2, 12)]);
+    sites.call(0, "QUIPU.STOCK GIVE k 7 b");
+    sites.call(1, "DEL k");
+    sites.call(1, "QUIPU.STOCK ADD k 3");
+    assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
+}
+
+#[test]
+fn no_mix_of_removals_and_deadlines_makes_pieces() {
+    for seed in 0..60 {
+        let (mut sites, mut rng) = (shops(), fastrand::Rng::with_seed(seed));
+        // Each addition, the sites that know it, and true once a removal has seen it.
+        let (mut added, mut sold, mut now) = (vec![(10, [true; 2], false)], 0, BEGIN);
+        let leads = [0, 1].map(|_| rng.u64(..1500));
+        for _ in 0..60 {
+            let (site, count) = (rng.usize(..2), rng.i64(1..8));
+            now += rng.u64(..400);
+            sites.stores[site].set_time(now + leads[site]);
+            let line = match rng.u8(..16) {
+                0..3 => {
+                    added.push((count, [site == 0, site == 1], false));
+                    format!("QUIPU.STOCK ADD k {count}")
+                }
+                3..7 => format!("QUIPU.STOCK TAKE k {count}"),
+                7..10 => format!("QUIPU.STOCK GIVE k {count} {}", ["b", "a"][site]),
+                10 => ["DEL k", "FLUSHALL"][rng.usize(..2)].to_owned(),
+                11 | 12 => format!("PEXPIRE k {}", 300 * count),
+                _ => {
+                    sites.heal();
+                    added.iter_mut().for_each(|(_, known, _)| *known = [true; 2]);
+                    continue;
+                }
+            };
+            let mut replies = Replies::default();
+            sites.stores[site].execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+            match replies.take()[..] {
+                [Reply::Integer(_)] if line.contains("TAKE") => sold += count,
+                [Reply::Integer(1)] if line == "DEL k" => {
+                    added.iter_mut().for_each(|(_, known, is_removed)| *is_removed |= known[site]);
+                }
+                _ => {}
+            }
+        }
+        sites.stores.iter_mut().for_each(|store| store.set_time(now + 1500));
+        let left: i64 = shown(&mut sites).iter().map(|(here, _)| here).sum();
+        let sum =
+            |all: bool| added.iter().filter(|(.., is_removed)| all || !is_removed).map(|one| one.0).sum();
+        assert!(
+            left <= sum(false) && sold + left <= sum(true),
+            "seed {seed}: {sold} sold, {left} left of {added:?}"
+        );
+    }
 }
