@@ -15,6 +15,10 @@ tests:
       - { series: 'quipu_peer_up{instance="paris", site="oslo"}', values: "1x30" }
       - { series: 'quipu_peer_lag_bytes{instance="paris", site="tokyo"}', values: "200000000x30" }
       - { series: 'quipu_peer_lag_bytes{instance="paris", site="oslo"}', values: "0x10 200000000x20" }
+      - { series: 'quipu_clock_ok{instance="paris"}', values: "1x30" }
+      - { series: 'quipu_clock_faults_total{instance="paris"}', values: "0x10 1x20" }
+      - { series: 'quipu_clock_ok{instance="oslo"}', values: "1x24 0x5" }
+      - { series: 'quipu_peer_clock_ok{instance="paris", site="oslo"}', values: "1x24 0x5" }
       - { series: 'quipu_memory_bytes{instance="paris"}', values: "95x30" }
       - { series: 'quipu_memory_limit_bytes{instance="paris"}', values: "100x30" }
       - { series: 'quipu_evicts{instance="paris"}', values: "0x30" }
@@ -76,6 +80,28 @@ tests:
             exp_annotations:
               summary: oslo is 190.7MiB behind paris
               description: The network between the sites, or the disk of oslo, cannot keep up with the write rate.
+      - { eval_time: 9m, alertname: QuipuClockWrong }
+      - eval_time: 12m
+        alertname: QuipuClockWrong
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The clock of paris is wrong, or was in the last 10 minutes
+              description: The site keeps the time of its cluster and cannot become the home. Correct the clock before the site restarts.
+      - eval_time: 27m
+        alertname: QuipuClockWrong
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: oslo }
+            exp_annotations:
+              summary: The clock of oslo is wrong, or was in the last 10 minutes
+              description: The site keeps the time of its cluster and cannot become the home. Correct the clock before the site restarts.
+      - eval_time: 27m
+        alertname: QuipuPeerClockWrong
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, site: oslo }
+            exp_annotations:
+              summary: paris finds the clock of oslo wrong
+              description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
       - eval_time: 6m
         alertname: QuipuMemoryFull
         exp_alerts:

@@ -64,6 +64,19 @@ groups:
         annotations:
           summary: "{{ $labels.site }} is {{ $value | humanize1024 }}B behind {{ $labels.instance }}"
           description: The network between the sites, or the disk of {{ $labels.site }}, cannot keep up with the write rate.
+      - alert: QuipuClockWrong
+        expr: quipu_clock_ok == 0 or increase(quipu_clock_faults_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of {{ $labels.instance }} is wrong, or was in the last 10 minutes
+          description: The site keeps the time of its cluster and cannot become the home. Correct the clock before the site restarts.
+      - alert: QuipuPeerClockWrong
+        expr: quipu_peer_clock_ok == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} finds the clock of {{ $labels.site }} wrong"
+          description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
       - alert: QuipuMemoryFull
         expr: quipu_memory_bytes > 0.9 * quipu_memory_limit_bytes and quipu_memory_limit_bytes > 0 and quipu_evicts == 0
         for: 5m

@@ -16,13 +16,14 @@ use crate::command::{answers_version, cargo, run, run_quietly};
 pub(crate) type Program = (&'static str, &'static str);
 
 /// Programs that the tests start.
-const PROGRAMS: [Program; 9] = [
+const PROGRAMS: [Program; 10] = [
     ("python3", "python3"),
     ("node", "nodejs"),
     ("npm", "npm"),
     ("cc", "gcc libc6-dev"),
     ("git", "git"),
     ("curl", "curl"),
+    ("faketime", "faketime"),
     ("kill", "procps"),
     ("prlimit", "util-linux"),
     // This is also the program `redis-server`, and its package does not start a service.

@@ -28,7 +28,7 @@ use crate::shard::Handle;
 use crate::stream::{ReadEnd, open};
 use crate::tasks::isolate;
 use crate::turn::{OUTPUT, Stop, execute};
-use crate::{clock, link, metrics, script};
+use crate::{link, metrics, script};
 
 /// Most bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
 /// given the password does not read its replies.
@@ -197,9 +197,8 @@ pub(crate) async fn turn(
     outgoing: &Rc<Outgoing>,
     input: &mut Vec<u8>,
 ) -> io::Result<Option<usize>> {
-    let now = clock::wall();
-    server.borrow_mut().set_time(now);
-    session.client.heard.set(now);
+    server.borrow_mut().set_time();
+    session.client.heard.set(server.borrow().site.store.now());
     let mut done = 0;
     loop {
         let stop = {
@@ -249,7 +248,7 @@ pub(crate) async fn turn(
                 } else if !was_backlogged || server.borrow().is_backlogged.get() {
                     hold(server, &session.client, reader, input).await?;
                 }
-                server.borrow_mut().set_time(clock::wall());
+                server.borrow_mut().set_time();
             }
             Stop::Wait(goal, millis) => {
                 finish(session, reader, outgoing, input).await?;

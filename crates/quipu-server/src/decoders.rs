@@ -194,6 +194,7 @@ impl Site {
             | Message::Problem(_)
             | Message::Away { .. }
             | Message::Stuck
+            | Message::Clock(_)
             | Message::Wants { .. }
             | Message::Gave { .. }
             | Message::Subscribers(_)

@@ -256,6 +256,7 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
     let outdated: Vec<&str> = server.site.outdated().iter().map(NodeName::as_str).collect();
     write!(text, "format_kept_for:{}\r\n", outdated.join(","))?;
     server.write_homes(text)?;
+    server.write_clock_info(text)?;
     if let Some((is_up, lag)) = server.shared_log() {
         write!(text, "shared_log:link={},lag_bytes={lag}\r\n", if is_up { "up" } else { "down" })?;
     }

@@ -90,6 +90,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     durations(server, &mut text);
     links(server, &mut text);
     homes(server, &mut text);
+    server.write_clock_metrics(&mut text);
     text
 }
 
@@ -175,7 +176,7 @@ fn durations(server: &Server, text: &mut String) {
     }
 }
 
-fn head(text: &mut String, name: &str, kind: &str, help: &str) {
+pub(crate) fn head(text: &mut String, name: &str, kind: &str, help: &str) {
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
 }
 
@@ -205,7 +206,7 @@ fn members(server: &mut Server) -> Vec<Member> {
 }
 
 /// Escapes the value of a label.
-fn escaped(value: &str) -> String {
+pub(crate) fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 

@@ -72,9 +72,9 @@ impl Server {
         }
     }
 
-    /// Returns true if a command waits for the end of a pause, for the disk, or until there is room for what it needs.
+    /// Returns true if a command waits for the end of a pause, for the disk, for the right time, or until there is room for what it needs.
     pub(crate) fn is_paused(&mut self, session: &Session, command: Known) -> bool {
-        if self.eviction.is_behind && command.grows() {
+        if self.eviction.is_behind && command.grows() || self.awaits_clock(command) {
             return true;
         }
         let is_write = || command.may_write() || command.name() == "exec" && session.transaction.may_write();

@@ -362,9 +362,9 @@ impl Server {
     }
 
     /// Sets the store's clock, which stands still for a script.
-    pub(crate) fn set_time(&mut self, now: u64) {
+    pub(crate) fn set_time(&mut self) {
         if !self.has_script() {
-            self.site.store.set_time(now);
+            self.site.set_time(now());
         }
     }
 
@@ -395,7 +395,8 @@ impl Server {
         }
         self.reports.log(problem.as_deref());
         // Keys that have just expired are reported before they are removed.
-        self.site.store.set_time(clock::wall());
+        self.set_time();
+        self.report_clock();
         self.report_expired();
         let disk = self.log.disk();
         if let Some(ended) = disk.ended().filter(|ended| self.copied != Some(*ended)) {

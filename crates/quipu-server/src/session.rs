@@ -157,7 +157,10 @@ impl Session {
             && let Some(problem) = server.deny(&self.client, command, words, Occasion::Sent)
         {
             self.refuse(server, command, &problem);
-        } else if (server.pause.is_some() || server.eviction.is_behind || server.is_backlogged.get())
+        } else if (server.pause.is_some()
+            || server.eviction.is_behind
+            || server.is_backlogged.get()
+            || server.site.is_clock_unverified())
             && server.is_paused(self, command)
         {
             return After::Retry;

@@ -74,6 +74,7 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     } else if is_behind && !leaves {
         machine.note_behind();
     }
+    machine.set_time(clock::now());
     let (dials, addresses) = unbounded_channel();
     let shard = Shard::new(range, folder, lock, machine, log, reports, dials);
     Ok(Opened { shard, addresses, is_renamed: renamed.is_some(), has_open_metrics, notes })

@@ -34,6 +34,7 @@ impl Site {
         }
         self.save_if_due(log, now, out);
         let others = self.others();
+        self.tend_clock(&others);
         if self.only_reads() {
             return self.tend_reader(&others, log, now, out);
         }
@@ -46,7 +47,7 @@ impl Site {
         // A site that is joining is linked, but no member yet.
         let linked = self.peers.iter().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| *name);
         self.store.settle(&others.iter().copied().chain(linked).collect::<Vec<_>>());
-        if self.store.has_ids() {
+        if self.store.has_ids() && !self.is_clock_unverified() {
             let known_by_all = self.known_by_all(&others);
             self.store.forget_ids(&others, &known_by_all);
         }

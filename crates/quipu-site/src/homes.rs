@@ -91,6 +91,7 @@ impl Site {
 
     /// Moves the homes of this site, which stops, to the linked member that has most of its log. Returns the name of that site.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
+        let now = self.read_clock(now);
         self.take_over(now);
         let me = self.name();
         let mine = self.store.homes().iter().filter(|(_, home)| home.site == me.as_str());
@@ -102,6 +103,7 @@ impl Site {
         let time = self.store.now().min(now.wall.saturating_sub(self.store.lag()));
         let linked = self.others().into_iter().filter_map(|name| Some((name, self.peer(name)?)));
         let level = linked.filter(|(_, peer)| peer.is_linked() && peer.time > 0);
+        let level = level.filter(|(name, _)| self.has_right_clock(*name));
         let (heir, _) = level.max_by_key(|(_, peer)| peer.known())?;
         for prefix in mine {
             self.store.pass_home(&prefix, heir.as_str(), time);
@@ -117,7 +119,7 @@ impl Site {
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
     /// and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, now: Now) {
-        if self.is_loading() || self.only_reads() {
+        if self.is_loading() || self.only_reads() || self.is_clock_unverified() {
             return;
         }
         self.recheck(now);

@@ -49,7 +49,7 @@
 //! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
 //!   `values.rs`: values that only other sites have. `confirmed.rs`: what reports confirm.
 //! - `journal.rs`: frames through a log that all sites share, and sites that only read it.
-//! - `absence.rs`: members that are away.
+//! - `absence.rs`: members that are away. `clock.rs`: the site's time, if a host's clock is wrong.
 //! - `copies.rs`: saved, sent and received copies. `duties.rs`: periodic work. `members.rs`: names and addresses.
 //! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
 //!   `requests.rs`: the way of a task to its home, and of the reply back. `queue.rs`: clients that wait for an element.
@@ -58,6 +58,7 @@
 //! - `folder/`: reading, writing and repairing the data folder of a site.
 
 mod absence;
+mod clock;
 mod confirmed;
 mod copies;
 mod duties;
@@ -77,6 +78,7 @@ mod trade;
 mod values;
 mod waiting;
 
+pub use clock::{ClockState, Reading};
 pub use homes::{HomeState, Place, SEVERAL};
 pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};

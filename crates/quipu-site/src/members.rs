@@ -74,7 +74,7 @@ impl Site {
     /// Writes this site's address into the list of members, unless it is already there. Others may have forgotten the site
     /// while it was away.
     pub(crate) fn introduce(&mut self) {
-        if self.only_reads() {
+        if self.only_reads() || self.is_clock_unverified() {
             return;
         }
         let (name, address) = (self.name(), self.settings.address.clone());

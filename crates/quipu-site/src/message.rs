@@ -5,6 +5,7 @@ use quipu_store::FrameError;
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
+use crate::clock::Reading;
 use crate::tasks::Task;
 
 /// A message on a link. New kinds are added at the end, because the position is their number.
@@ -93,6 +94,8 @@ pub enum Message<'a> {
     /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full does not remove them
     /// first. Since format 5.
     Read(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
+    /// The other site's clocks, twice a second. Since format 6.
+    Clock(Reading),
 }
 
 /// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.

@@ -21,7 +21,7 @@ pub use backlog::Backlog;
 /// milliseconds. Another site could have the changes.
 const GAP: u64 = 2000;
 
-/// Least difference between the clocks of two sites that the operator is told, in milliseconds.
+/// Largest difference between the clocks of two sites that both use, in milliseconds.
 pub(crate) const CLOCKS_MOST: u64 = 10_000;
 
 /// The first format whose releases know [`Message::Away`].
@@ -207,6 +207,7 @@ impl Site {
         self.store.allow_flush(false);
         self.store.note_linked(name.as_str(), false);
         self.unlink_requests(name);
+        self.unlink_clock(name);
         if let Some(peer) = self.peers.get_mut(&name) {
             (peer.is_linked, peer.unlinked) = (false, Some(self.store.now()));
             peer.away = (0, BTreeMap::new());
@@ -225,6 +226,7 @@ impl Site {
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
         self.commit(log, now);
+        self.send_clock(name, out);
         let version = wire::encode(&self.confirmed(log));
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) else { return Ok(()) };
         if !matches!(peer.sending, Sending::Nothing) {
@@ -360,6 +362,9 @@ impl Site {
         match Message::decode(message).ok_or_else(damaged)? {
             Message::Report { life, version, time, sent, arrived } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
+                self.hear_time(name, time, sent, arrived);
+                // A site takes back a time that is further ahead.
+                let time = time.min(now.wall.saturating_add(CLOCKS_MOST));
                 self.hear(name, &Report { life, version, time, sent, arrived }, now, out);
                 // Clients may wait for this. If the log lacks something, the next frames to send show it.
                 if let Some(peer) = self.peers.get_mut(&name)
@@ -391,6 +396,7 @@ impl Site {
                     numbers.into_iter().map(|(is_pattern, name, number)| (is_pattern, name.to_vec(), number));
                 out.push(Effect::Subscribers(name, numbers.collect()));
             }
+            Message::Clock(reading) => self.hear_clock(name, reading),
             Message::Read(keys) => self.store.note_read_elsewhere(&keys),
             Message::Lacks(key) if !self.is_loading() => self.store.write_out(key),
             Message::Lacks(_) => {}
@@ -425,7 +431,7 @@ impl Site {
         let is_level = self.store.knows(&report.version);
         let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));
         let wall = self.store.now();
-        let is_loading = self.is_loading();
+        let (is_loading, is_off) = (self.is_loading(), self.has_wrong_clock(name));
         let Some(peer) = self.peers.get_mut(&name) else { return };
         peer.progress.has(report.life, &report.version, report.arrived, now.steady);
         // A report can be overtaken by a later one.
@@ -437,7 +443,6 @@ impl Site {
             (peer.time, peer.version) = (report.time, report.version.clone());
             peer.was_level |= has_ours;
             if !is_loading {
-                let is_off = now.wall.abs_diff(report.time) > CLOCKS_MOST;
                 out.push(Effect::Tell(name, if is_off { CLOCKS_DIFFER } else { IN_SYNC }.into()));
             }
         }

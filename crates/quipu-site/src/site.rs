@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::{FrameError, Store};
 
+use crate::clock::Clock;
 use crate::confirmed::Confirmed;
 use crate::copies::Copies;
 use crate::homes::Readiness;
@@ -58,6 +59,7 @@ pub struct Site {
     pub(crate) readiness: Readiness,
     pub(crate) guard: Option<Arc<dyn Guard>>,
     pub(crate) trade: Trade,
+    pub(crate) clock: Clock,
     /// The latest message about keys that were read here, and its number.
     pub(crate) read: (u64, Vec<u8>),
     pub(crate) journal: Option<Journal>,
@@ -159,7 +161,7 @@ pub enum Effect {
 /// The state of a link over which both sites know the same.
 pub const IN_SYNC: &str = "in sync";
 
-/// The same, if a clock is wrong. Deadlines then pass too early or too late at one of the sites.
+/// The same, if the other site's host clock is wrong.
 pub const CLOCKS_DIFFER: &str = "in sync, but the clocks of the two sites differ by more than 10 seconds";
 
 /// A step of saving a copy of the content in the data folder.
@@ -222,6 +224,7 @@ impl Site {
             readiness: Readiness::default(),
             guard: None,
             trade: Trade::default(),
+            clock: Clock::default(),
             read: (0, Vec::new()),
             journal,
         };
@@ -296,6 +299,7 @@ impl Site {
 
     /// Takes an event, and adds its effects to `out`.
     pub fn step(&mut self, input: Input<'_>, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+        let now = self.read_clock(now);
         let (name, result) = match input {
             Input::Tick => {
                 self.tick(log, now, out);

@@ -349,7 +349,7 @@ impl Lives {
     }
 
     /// Returns the time of a life's latest known change.
-    fn clock(&self, life: Life) -> u64 {
+    pub(crate) fn clock(&self, life: Life) -> u64 {
         self.times.of(Dot::new(life, self.known(life).max(1)))
     }
 

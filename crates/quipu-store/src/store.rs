@@ -1,5 +1,6 @@
 //! The store. It turns local changes into frames, and frames of other sites into changes.
 
+mod clock;
 mod eviction;
 mod expiry;
 mod flush;
@@ -95,6 +96,8 @@ pub struct Store {
     pub(crate) stream_node: usize,
     /// The time by which the store's clock is behind the host's, in milliseconds.
     lag: u64,
+    /// The sites that may not become a home because of their clocks.
+    wrong_clocks: Vec<quipu_crdt::NodeName>,
     pub(crate) lookups: Lookups,
     /// The time for which an id counts once, in milliseconds.
     id_time: u64,
@@ -146,6 +149,7 @@ impl Store {
             decisions: Decisions::default(),
             stream_node: STREAM_NODE,
             lag: 0,
+            wrong_clocks: Vec::new(),
             lookups: Lookups::default(),
             id_time: ids::TIME,
             folders: stock::Folders::new(me.incarnation),

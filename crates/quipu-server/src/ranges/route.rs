@@ -7,7 +7,6 @@ use sha2::{Digest, Sha256};
 use super::Ranges;
 use super::map::Holder;
 use super::slots::{Range, slot};
-use crate::clock;
 use crate::commands::Known;
 use crate::resp::hex;
 use crate::server::{Client, Server};
@@ -55,7 +54,7 @@ impl Session {
         if range != self.range && server.enter(range) {
             self.leave_shard();
             self.range = range;
-            server.set_time(clock::wall());
+            server.set_time();
         }
     }
 

@@ -109,7 +109,9 @@ impl Site {
     /// Returns true if the site can decide about the keys whose home it is, and about those without one.
     pub(crate) const fn decides(&self) -> bool {
         let Readiness { is_ready, has_started, follows, .. } = self.readiness;
-        (is_ready && !self.store.is_forced() || has_started && !self.store.is_home()) && !follows
+        (is_ready && !self.store.is_forced() || has_started && !self.store.is_home())
+            && !follows
+            && !self.is_clock_unverified()
     }
 
     /// Sets the readiness of a site that has just read its data directory.

@@ -4,24 +4,6 @@ use super::*;
 use crate::copies::tests::site;
 use crate::{Input, MemoryLog};
 
-#[test]
-fn a_clock_that_is_off_is_told() {
-    let (mut paris, mut log) = (site("paris"), MemoryLog::default());
-    let hello = site("tokyo").hello(0, Vec::new());
-    assert_eq!(paris.link(&hello), Ok(true));
-    let version = wire::encode(&VersionVector::default());
-    for (time, state) in [(1_000_000, IN_SYNC), (1_010_001, CLOCKS_DIFFER), (989_999, CLOCKS_DIFFER)] {
-        let version = Bytes::new(&version);
-        let report = Message::Report { life: hello.life, version, time, sent: time, arrived: 0 }.encode();
-        let (now, mut out) = (Now { wall: 1_000_000, steady: 1 }, Vec::new());
-        // A report that was sent earlier than the last one does not count.
-        paris.unlink("tokyo".into());
-        assert_eq!(paris.link(&hello), Ok(true));
-        paris.step(Input::Received("tokyo".into(), &report), &mut log, now, &mut out);
-        assert!(out.contains(&Effect::Tell("tokyo".into(), state.into())), "{out:?}");
-    }
-}
-
 /// The site can have flushed before it received a frame. Its flush can arrive after its report, and then needs the frame.
 #[test]
 fn the_log_is_kept_until_all_that_a_site_had_is_here() {

@@ -57,6 +57,8 @@ pub(crate) enum Event {
     Join,
     /// A clock jumps, and connections are cut.
     Clock,
+    /// The clock of one host is far off.
+    WrongClock,
     /// A site gets another release.
     Upgrade,
     /// Deadlines pass while connections are cut and clocks differ.
@@ -87,7 +89,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 31] = [
+pub(crate) const CLASSES: [Class; 34] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -98,6 +100,9 @@ pub(crate) const CLASSES: [Class; 31] = [
     Class { name: "long absence of a forgotten site", keeps: 10, event: Event::Forget, ..CALM },
     Class { name: "sites that join while others write", kills: true, event: Event::Join, ..CALM },
     Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
+    Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
+    Class { name: "a wrong clock at one of two sites", sites: 2, event: Event::WrongClock, ..CALM },
+    Class { name: "a wrong clock and a journal", event: Event::WrongClock, ..JOURNAL },
     Class { name: "releases that change one site at a time", event: Event::Upgrade, ..CALM },
     Class { name: "deadlines that pass while sites are apart", kills: true, event: Event::Expiry, ..CALM },
     Class {
@@ -199,7 +204,7 @@ pub(crate) const CLASSES: [Class; 31] = [
 /// Runs one seed, and returns the events before a failure.
 pub(crate) fn run(class: Class, seed: u64, misdeed: Option<Misdeed>) -> Result<(), String> {
     let mut world = World::new(class, seed, misdeed);
-    let result = play(&mut world);
+    let result = if class.event == Event::WrongClock { world.play_clocks() } else { play(&mut world) };
     result.map_err(|problem| {
         format!("{}, seed {seed}: {problem}\n{}", class.name, world.story.unwrap_or_default().join("\n"))
     })
@@ -333,7 +338,7 @@ impl World {
                 self.places[site].is_on_journal ^= true;
                 self.start(site);
             }
-            Event::None | Event::Twin | Event::Join | Event::Diskless => {}
+            Event::None | Event::Twin | Event::Join | Event::Diskless | Event::WrongClock => {}
         }
     }
 

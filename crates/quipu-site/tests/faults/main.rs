@@ -7,6 +7,7 @@
 mod batches;
 mod classes;
 mod clients;
+mod clock;
 mod disk;
 mod expiry;
 mod history;
@@ -84,6 +85,9 @@ mod class {
         absence: "long absence of a forgotten site",
         joins: "sites that join while others write",
         clocks: "clocks that jump, and partitions",
+        wrong_clock: "a wrong clock at one of three sites",
+        wrong_clock_of_two: "a wrong clock at one of two sites",
+        wrong_clock_and_journal: "a wrong clock and a journal",
         upgrades: "releases that change one site at a time",
         patches_and_kills: "patches and killed processes",
         patches_and_absence: "patches and long absence",

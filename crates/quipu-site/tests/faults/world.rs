@@ -81,7 +81,7 @@ impl World {
             class,
             misdeed: None,
             rng: fastrand::Rng::with_seed(seed),
-            now: 10_000,
+            now: Self::beginning(class.event),
             places: Vec::new(),
             history: History::default(),
             handed: Handed::default(),
@@ -204,6 +204,7 @@ impl World {
         }
         self.tell(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
         self.places[at].site = Some(site);
+        self.set_time(at);
         self.commit(at);
         self.step(at, Input::Tick);
         self.commit_expired(at);
@@ -381,9 +382,8 @@ impl World {
 
     /// Lets a site do its periodic work, and offers room to its links and its disk.
     pub(crate) fn round(&mut self, at: usize) {
-        let wall = self.clocks(at).wall;
         self.commit(at);
-        self.site(at).store.set_time(wall);
+        self.set_time(at);
         self.step(at, Input::Tick);
         self.commit_expired(at);
         if !self.site(at).is_behind() {

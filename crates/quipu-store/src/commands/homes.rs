@@ -39,6 +39,9 @@ pub(super) fn home(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     if !(forced || site.is_empty() || store.is_present(site)) {
         return Err(Failure::new(NOT_LINKED));
     }
+    if !forced {
+        store.check_clock_of(site)?;
+    }
     store.set_home(prefix, site, forced);
     out.status("OK");
     Ok(())
@@ -59,6 +62,9 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result<(), Failure>
     let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
     if !forced && store.home_above(prefix).is_some_and(|home| is_away(&home.site)) {
         return Err(Failure::new(NOT_LINKED));
+    }
+    if let Some(home) = store.home_above(prefix).filter(|_| !forced) {
+        store.check_clock_of(&home.site)?;
     }
     store.remove_home(prefix, forced);
     Ok(())

@@ -10,6 +10,7 @@ mod blocking;
 mod buffers;
 mod client;
 mod clients;
+mod clocks;
 mod crashes;
 mod disk_errors;
 mod eviction;

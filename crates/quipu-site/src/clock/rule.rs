@@ -1,0 +1,192 @@
+//! The rule that chooses a site's time.
+//!
+//! Every clock is described by its offset from this site's steady clock. The offset of a correct clock does not change.
+//!
+//! - **A host clock that jumps is ignored at once.** The site's time goes on by the steady clock.
+//! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the members. If all of them
+//!   have jumped, the new time must also last for [`JUMP_TIMEOUT`].
+//! - **A time that most members have wins.** Each votes with its host clock, or with its own time if that clock has jumped.
+//! - **Without a majority, the most [trusted](Trust) time wins**, and of equal ones the earliest, which expires nothing early.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use serde::{Deserialize, Serialize};
+
+use crate::peer::CLOCKS_MOST;
+use crate::site::Now;
+
+/// Largest difference between two clocks that agree, in milliseconds.
+pub(super) const MAX_SKEW: i128 = CLOCKS_MOST as i128;
+
+/// Largest difference between the time of a site that ignores its host clock and the time that it follows, in milliseconds.
+const MAX_DRIFT: i128 = 1000;
+
+/// Time after which a jump of all host clocks counts as a correction, in milliseconds.
+pub(super) const JUMP_TIMEOUT: u64 = 60_000;
+
+/// Small jumps add up, unless they are this many times shorter than the time between them.
+const SLEW: u64 = 100;
+
+/// The evidence for a site's time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Trust {
+    /// The site has no data yet, or data from later than its host clock.
+    #[default]
+    Doubtful,
+    /// The site has only its host clock.
+    Unconfirmed,
+    /// Another site has had the same time, or there was no other one.
+    Confirmed,
+}
+
+/// The bounds of an offset. They are apart by the round trip of the messages that measured it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Span {
+    pub(super) min: i128,
+    pub(super) max: i128,
+}
+
+/// The clocks of one site.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Voter {
+    /// The time that the site uses.
+    pub(super) time: Span,
+    pub(super) host: Span,
+    pub(super) has_jumped: bool,
+    /// True if the site ignores its host clock.
+    pub(super) is_wrong: bool,
+    pub(super) trust: Trust,
+}
+
+/// The clocks of this site and of the linked ones.
+#[derive(Debug, Default)]
+pub(super) struct Rule {
+    /// The steady clock at the latest reading.
+    pub(super) steady: u64,
+    /// The offset of the host clock, and the same without its recent small jumps.
+    pub(super) host: i128,
+    anchor: i128,
+    /// The offset of the site's time, while the host clock is ignored.
+    pub(super) kept: Option<i128>,
+    /// The steady clock at the host clock's latest jump, unless that was undone or accepted.
+    pub(super) jumped: Option<u64>,
+    pub(super) trust: Trust,
+    /// The number of other members.
+    pub(super) members: usize,
+    pub(super) peers: BTreeMap<NodeName, Voter>,
+}
+
+impl Span {
+    const fn exact(offset: i128) -> Self {
+        Self { min: offset, max: offset }
+    }
+
+    /// Returns the least possible difference.
+    pub(super) fn distance(self, other: Self) -> i128 {
+        (self.min - other.max).max(other.min - self.max).max(0)
+    }
+
+    /// Narrows a measurement by an earlier one, unless the clock has changed since.
+    pub(super) fn within(self, earlier: Self) -> Self {
+        let both = Self { min: self.min.max(earlier.min), max: self.max.min(earlier.max) };
+        if both.min <= both.max { both } else { self }
+    }
+}
+
+impl Voter {
+    const fn vote(&self) -> Span {
+        if self.has_jumped { self.time } else { self.host }
+    }
+}
+
+impl Rule {
+    pub(super) fn new(now: Now, trust: Trust, members: usize) -> Self {
+        let host = offset(now.wall, now.steady);
+        Self { steady: now.steady, host, anchor: host, trust, members, ..Self::default() }
+    }
+
+    /// Takes a reading of the host's clocks. Returns true if the wall clock has moved noticeably, so that a decision is due.
+    #[inline]
+    pub(super) fn read(&mut self, now: Now) -> bool {
+        let slew = i128::from((now.steady / SLEW).saturating_sub(self.steady / SLEW));
+        self.anchor += (self.host - self.anchor).clamp(-slew, slew);
+        let before = std::mem::replace(&mut self.host, offset(now.wall, now.steady));
+        self.steady = now.steady;
+        let (step, sum) = ((self.host - before).abs(), (self.host - self.anchor).abs());
+        if step.max(sum) > MAX_SKEW {
+            self.kept.get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
+            (self.jumped, self.anchor) = (Some(now.steady), self.host);
+            return true;
+        }
+        step > MAX_DRIFT
+    }
+
+    /// Chooses the site's time.
+    pub(super) fn decide(&mut self) {
+        // A clock near the limit would otherwise be used and ignored in turn.
+        let limit = if self.kept.is_some() { MAX_SKEW / 2 } else { MAX_SKEW };
+        let is_undone = self.jumped.is_some() && (self.host - self.offset()).abs() <= limit;
+        if is_undone || self.is_corrected(limit) {
+            (self.jumped, self.kept) = (None, None);
+        }
+        let winner = self.winner(limit);
+        if self.jumped.is_none() && winner.distance(Span::exact(self.host)) <= limit {
+            self.kept = None;
+        } else if self.kept.is_none_or(|kept| winner.distance(Span::exact(kept)) > MAX_DRIFT) {
+            self.kept = Some(winner.min);
+        }
+        if self.peers.values().any(|peer| !self.differs(peer.time)) {
+            self.trust = Trust::Confirmed;
+        }
+    }
+
+    /// Returns the offset of the site's time.
+    #[inline]
+    pub(super) fn offset(&self) -> i128 {
+        self.kept.unwrap_or(self.host)
+    }
+
+    /// Returns true if a clock certainly differs too much from the site's time.
+    pub(super) fn differs(&self, clock: Span) -> bool {
+        clock.distance(Span::exact(self.offset())) > MAX_SKEW
+    }
+
+    /// Returns true if the host clock has jumped to the right time.
+    fn is_corrected(&self, limit: i128) -> bool {
+        let Some(jumped) = self.jumped else { return false };
+        let agrees = |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
+        let has_lasted = self.steady.saturating_sub(jumped) >= JUMP_TIMEOUT;
+        self.peers.len() + 1 >= self.majority()
+            && self.peers.values().all(agrees)
+            && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
+    }
+
+    /// Returns the time of the cluster.
+    fn winner(&self, limit: i128) -> Span {
+        let me = Voter {
+            time: Span::exact(self.offset()),
+            host: Span::exact(self.host),
+            has_jumped: self.jumped.is_some(),
+            is_wrong: self.kept.is_some(),
+            trust: self.trust,
+        };
+        let voters = || std::iter::once(&me).chain(self.peers.values());
+        let support = |vote: Span| voters().filter(|voter| voter.vote().distance(vote) <= limit).count();
+        voters().map(Voter::vote).find(|vote| support(*vote) >= self.majority()).unwrap_or_else(|| {
+            voters().min_by_key(|voter| (Reverse(voter.trust), voter.time.max)).unwrap_or(&me).time
+        })
+    }
+
+    /// A site that is joining is linked, but no member yet.
+    fn majority(&self) -> usize {
+        self.members.max(self.peers.len()).div_ceil(2) + 1
+    }
+}
+
+/// Returns the offset of a clock that shows `time` at `steady`.
+#[inline]
+pub(super) fn offset(time: u64, steady: u64) -> i128 {
+    i128::from(time) - i128::from(steady)
+}

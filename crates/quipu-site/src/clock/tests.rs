@@ -1,0 +1,359 @@
+use std::collections::VecDeque;
+use std::num::NonZeroU64;
+
+use quipu_crdt::ReplicaId;
+use quipu_store::{FORMAT, OLDEST, Replies, Reply, Store};
+
+use super::rule::JUMP_TIMEOUT;
+use super::*;
+use crate::{CLOCKS_DIFFER, CopyStep, Input, Log as _, MemoryLog, Opened, Settings, Waiting};
+
+const HOUR: i64 = 3_600_000;
+
+/// The true time at which each test begins, in milliseconds.
+const BEGIN: u64 = 1_700_000_000_000;
+
+/// Sites whose links have a delay.
+#[derive(Default)]
+struct Cluster {
+    hosts: Vec<Host>,
+    /// The time since the beginning.
+    now: u64,
+    delay: u64,
+    /// Messages with the time of their arrival, sender and receiver.
+    network: VecDeque<(u64, usize, usize, Vec<u8>)>,
+    /// True once a site has told its operator that the clock of another one is wrong.
+    has_told: bool,
+}
+
+struct Host {
+    site: Site,
+    log: MemoryLog,
+    format: u8,
+    /// The errors of the wall clock and of the steady one.
+    lead: i64,
+    steady_lead: u64,
+}
+
+fn name(at: usize) -> NodeName {
+    NodeName::new(&format!("s{at}"))
+}
+
+fn open(at: usize, life: u64, format: u8, wall: u64, log: &mut MemoryLog) -> Site {
+    let (mut store, mut waiting) = (Store::new(ReplicaId::new(name(at), life), 7), Waiting::default());
+    let mut position = log.begin();
+    while position < log.end() {
+        let entry = log.read(position).unwrap();
+        position = entry.next;
+        waiting.replay(&mut store, entry.frame.bytes.clone()).unwrap();
+    }
+    store.set_time(wall);
+    let settings = Settings {
+        address: name(at).to_string(),
+        cluster: NonZeroU64::new(1).filter(|_| at == 0),
+        format,
+        ..crate::copies::tests::site("any").settings
+    };
+    Site::open(Opened { store, waiting, copied: 0 }, settings, 7)
+}
+
+impl Cluster {
+    /// Starts sites whose clocks are ahead by these times, one after the other. The first one founds the cluster.
+    fn of(leads: &[i64]) -> Self {
+        let mut cluster = Self::default();
+        for lead in leads {
+            cluster.join(*lead, FORMAT);
+        }
+        cluster
+    }
+
+    fn join(&mut self, lead: i64, format: u8) {
+        let (at, mut log) = (self.hosts.len(), MemoryLog::default());
+        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), &mut log);
+        self.hosts.push(Host { site, log, format, lead, steady_lead: 0 });
+        self.read(at);
+        self.link(at);
+        self.pass(2000);
+        assert!(!self.hosts[at].site.is_loading());
+    }
+
+    /// Starts a site again from its log, without links. Only the founder's log is complete.
+    fn restart(&mut self, at: usize, lead: i64) {
+        self.unlink(at);
+        let (life, wall) = (self.now, (BEGIN + self.now).saturating_add_signed(lead));
+        let host = &mut self.hosts[at];
+        (host.site, host.lead) = (open(at, life, host.format, wall, &mut host.log), lead);
+        self.read(at);
+    }
+
+    fn link(&mut self, at: usize) {
+        for other in (0..self.hosts.len()).filter(|other| *other != at) {
+            let hellos = [at, other].map(|at| self.hosts[at].site.hello(0, Vec::new()));
+            assert_eq!(self.hosts[at].site.link(&hellos[1]), Ok(true));
+            assert_eq!(self.hosts[other].site.link(&hellos[0]), Ok(true));
+        }
+    }
+
+    fn unlink(&mut self, at: usize) {
+        self.network.retain(|(_, from, to, _)| *from != at && *to != at);
+        for other in (0..self.hosts.len()).filter(|other| *other != at) {
+            self.step(at, Input::Unlinked(name(other)));
+            self.step(other, Input::Unlinked(name(at)));
+        }
+    }
+
+    fn clocks(&self, at: usize) -> Now {
+        let Host { lead, steady_lead, .. } = self.hosts[at];
+        Now { wall: (BEGIN + self.now).saturating_add_signed(lead), steady: 1 + self.now + steady_lead }
+    }
+
+    /// Sets the time of a site as for a command. An older release takes its host's clock as it is.
+    fn read(&mut self, at: usize) {
+        let (now, host) = (self.clocks(at), &mut self.hosts[at]);
+        if host.format == FORMAT { host.site.set_time(now) } else { host.site.store.set_time(now.wall) }
+    }
+
+    fn step(&mut self, at: usize, input: Input<'_>) {
+        let (now, host, mut out) = (self.clocks(at), &mut self.hosts[at], Vec::new());
+        host.site.step(input, &mut host.log, now, &mut out);
+        for effect in out {
+            match effect {
+                Effect::Send(to, message) => {
+                    let to = (0..self.hosts.len()).find(|other| name(*other) == to).unwrap();
+                    let is_reading = matches!(Message::decode(&message), Some(Message::Clock(_)));
+                    assert!(!is_reading || self.hosts[to].format == FORMAT);
+                    self.network.push_back((self.now + self.delay, at, to, message));
+                }
+                Effect::Tell(_, state) => self.has_told |= state == CLOCKS_DIFFER,
+                Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
+                Effect::Copy(_) => self.step(at, Input::CopyRoom),
+                _ => {}
+            }
+        }
+    }
+
+    fn pass(&mut self, millis: u64) {
+        for _ in 0..millis.div_ceil(250) {
+            self.now += 250;
+            for at in 0..self.hosts.len() {
+                self.step(at, Input::Tick);
+                (0..self.hosts.len()).for_each(|other| self.step(at, Input::Room(name(other), 1 << 20)));
+            }
+            while let Some((_, from, to, message)) = self.network.pop_front_if(|(time, ..)| *time <= self.now)
+            {
+                self.step(to, Input::Received(name(from), &message));
+            }
+        }
+    }
+
+    fn call(&mut self, at: usize, line: &str) -> Reply {
+        self.read(at);
+        assert!(!self.hosts[at].site.is_clock_unverified());
+        let (words, mut replies): (Vec<_>, _) =
+            (line.split(' ').map(str::as_bytes).collect(), Replies::default());
+        self.hosts[at].site.store.execute(&words, &mut replies);
+        replies.take().remove(0)
+    }
+
+    /// Checks that the time of all sites is ahead by `lead`, and that these sites ignore their hosts' clocks.
+    #[track_caller]
+    fn expect(&mut self, lead: i64, wrong: &[usize]) {
+        for at in 0..self.hosts.len() {
+            self.read(at);
+            let site = &self.hosts[at].site;
+            let error = site.store.now().abs_diff((BEGIN + self.now).saturating_add_signed(lead));
+            assert!(error <= 1500 + self.delay, "the time of s{at} is off by {error} ms");
+            assert_eq!(site.clock().error.is_some(), wrong.contains(&at), "s{at}");
+        }
+    }
+}
+
+#[test]
+fn a_jump_is_ignored_before_any_heartbeat() {
+    for (sites, lead) in [(1, HOUR), (2, HOUR), (2, -HOUR), (3, 11_000), (3, -11_000)] {
+        let mut cluster = Cluster::of(&vec![0; sites]);
+        cluster.call(0, "SET lock mine NX EX 8");
+        cluster.hosts[0].lead = lead;
+        cluster.expect(0, &[0]);
+        assert_eq!(cluster.call(0, "SET lock yours NX"), Reply::Null);
+        cluster.pass(3000);
+        cluster.expect(0, &[0]);
+        assert_eq!(cluster.has_told, sites > 1);
+        cluster.hosts[0].lead = 0;
+        cluster.expect(0, &[]);
+        assert_eq!(cluster.call(sites - 1, "TTL lock"), Reply::Integer(5));
+        let events = cluster.hosts[0].site.take_clock_events();
+        assert_eq!(events, [Some(lead), None].map(|error| ClockState { error, faults: 1 }));
+    }
+}
+
+#[test]
+fn a_site_that_joins_takes_the_time_of_the_cluster() {
+    for lead in [HOUR, -HOUR, 15_000, -15_000] {
+        let mut cluster = Cluster::of(&[0, lead]);
+        cluster.expect(0, &[1]);
+        assert!(cluster.hosts[0].site.store.latest_write() <= BEGIN + cluster.now);
+        // It keeps that time without a link.
+        cluster.unlink(1);
+        cluster.pass(5000);
+        cluster.expect(0, &[1]);
+        cluster.hosts[1].lead = 0;
+        cluster.expect(0, &[]);
+    }
+}
+
+#[test]
+fn a_founder_is_outvoted_or_corrected() {
+    for lead in [HOUR, -HOUR, 30_000] {
+        Cluster::of(&[lead, 0, 0]).expect(0, &[0]);
+        let mut cluster = Cluster::of(&[lead, 0]);
+        cluster.expect(lead, &[1]);
+        cluster.hosts[0].lead = 0;
+        cluster.pass(1000);
+        cluster.expect(0, &[]);
+    }
+}
+
+#[test]
+fn a_site_that_restarts_waits_for_another_clock() {
+    for lead in [HOUR, -HOUR] {
+        let mut cluster = Cluster::of(&[0, 0]);
+        cluster.call(0, "SET k v EX 100");
+        cluster.pass(1000);
+        cluster.restart(0, lead);
+        cluster.pass(1000);
+        assert!(cluster.hosts[0].site.is_clock_unverified() && !cluster.hosts[0].site.decides());
+        cluster.link(0);
+        cluster.pass(1000);
+        cluster.expect(0, &[0]);
+        assert!(matches!(cluster.call(0, "TTL k"), Reply::Integer(96..=98)));
+    }
+}
+
+#[test]
+fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.restart(0, 0);
+    assert!(!cluster.hosts[0].site.is_clock_unverified());
+    cluster.restart(0, HOUR);
+    cluster.pass(LINK_TIMEOUT);
+    assert!(!cluster.hosts[0].site.is_clock_unverified());
+    cluster.link(0);
+    cluster.pass(1000);
+    cluster.expect(0, &[0]);
+}
+
+#[test]
+fn of_two_unconfirmed_times_the_earlier_wins_unless_the_log_refutes_it() {
+    for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Doubtful)] {
+        let mut cluster = Cluster::of(&[0, 0]);
+        cluster.restart(0, lead);
+        cluster.pass(5000);
+        assert_eq!(cluster.hosts[0].site.clock.rule.as_ref().unwrap().trust, trust);
+        cluster.hosts[1].site.clock.rule.as_mut().unwrap().trust = Trust::Unconfirmed;
+        cluster.link(0);
+        cluster.pass(1000);
+        cluster.expect(0, &[0]);
+    }
+}
+
+#[test]
+fn a_jump_of_all_clocks_counts_once_it_has_lasted() {
+    for sites in [1, 2] {
+        let mut cluster = Cluster::of(&vec![0; sites]);
+        cluster.hosts.iter_mut().for_each(|host| host.lead = HOUR);
+        cluster.pass(JUMP_TIMEOUT - 1000);
+        cluster.expect(0, &[0, 1]);
+        cluster.pass(2000);
+        cluster.expect(HOUR, &[]);
+    }
+}
+
+#[test]
+fn a_jump_of_most_clocks_or_of_an_isolated_one_never_counts() {
+    let mut cluster = Cluster::of(&[0, 0, 0]);
+    (cluster.hosts[0].lead, cluster.hosts[1].lead) = (HOUR, HOUR);
+    cluster.unlink(0);
+    cluster.pass(JUMP_TIMEOUT + 1000);
+    cluster.link(0);
+    cluster.pass(1000);
+    cluster.expect(0, &[0, 1]);
+}
+
+#[test]
+fn small_jumps_add_up() {
+    for step in [-900, 900] {
+        let mut cluster = Cluster::of(&[0, 0]);
+        for _ in 0..60 {
+            cluster.hosts[1].lead += step;
+            cluster.pass(250);
+        }
+        cluster.expect(0, &[1]);
+    }
+}
+
+#[test]
+fn a_jump_of_both_clocks_stops_the_time_until_a_reading_arrives() {
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.delay = 250;
+    cluster.pass(1000);
+    (cluster.hosts[0].lead, cluster.hosts[0].steady_lead) = (HOUR, HOUR.unsigned_abs());
+    for _ in 0..8 {
+        cluster.read(0);
+        assert!(cluster.hosts[0].site.store.now() <= BEGIN + cluster.now);
+        cluster.pass(250);
+    }
+    cluster.expect(0, &[0]);
+}
+
+#[test]
+fn a_pause_or_a_slow_link_is_no_wrong_clock() {
+    for format in [FORMAT, OLDEST] {
+        let mut cluster = Cluster::default();
+        (0..2).for_each(|at| cluster.join(0, if at == 0 { format } else { FORMAT }));
+        cluster.delay = 15_000;
+        cluster.pass(20_000);
+        cluster.now += 20_000;
+        cluster.unlink(0);
+        cluster.link(0);
+        cluster.pass(35_000);
+        cluster.expect(0, &[]);
+        assert!(!cluster.has_told && cluster.hosts.iter().all(|host| host.site.clock().faults == 0));
+    }
+}
+
+#[test]
+fn the_heartbeats_of_older_releases_are_compared() {
+    for (format, lead) in [(4, HOUR), (5, -HOUR)] {
+        let mut cluster = Cluster::default();
+        cluster.join(0, format);
+        cluster.join(lead, FORMAT);
+        cluster.expect(0, &[1]);
+        // An older release acts on a wrong clock, but is not followed.
+        (cluster.hosts[0].lead, cluster.hosts[1].lead) = (lead, 0);
+        cluster.read(1);
+        cluster.pass(1000);
+        let site = &cluster.hosts[1].site;
+        assert_eq!((site.store.now(), site.clock().error), (BEGIN + cluster.now, None));
+        assert!(site.has_wrong_clock(name(0)));
+    }
+}
+
+#[test]
+fn a_site_with_a_wrong_clock_does_not_become_the_home() {
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.hosts[1].lead = HOUR;
+    cluster.pass(250);
+    assert!(
+        matches!(cluster.call(0, "QUIPU.HOME * s1"), Reply::Error(error) if error.contains("clock of s1"))
+    );
+    let now = cluster.clocks(0);
+    assert_eq!(cluster.hosts[0].site.hand_over(now), None);
+    cluster.join(0, FORMAT);
+    cluster.hosts[0].lead = -HOUR;
+    let now = cluster.clocks(0);
+    assert_eq!(cluster.hosts[0].site.hand_over(now), Some(name(2)));
+    cluster.hosts[1].lead = 0;
+    cluster.pass(1000);
+    assert_eq!(cluster.call(2, "QUIPU.HOME * s1"), Reply::Status("OK".into()));
+}

@@ -1,0 +1,146 @@
+//! One host at a time has a clock that is far off, while sites are cut off, killed and stopped. No site acts on that clock: nothing
+//! expires early, no TTL is wrong afterwards, and the site does not become the home.
+
+use quipu_store::Reply;
+
+use crate::classes::Event;
+use crate::world::World;
+
+/// Largest error of a right clock, and of a site's time, in milliseconds.
+const RIGHT: i64 = 500;
+const MAX_ERROR: u64 = 3000;
+
+/// Errors of a wrong clock, in milliseconds.
+const WRONG: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
+
+/// The time before which no clock can be, in milliseconds.
+const BEGIN: u64 = 100_000_000;
+
+/// A key, and the true time at which it expires.
+type Written = (String, u64);
+
+impl World {
+    /// Sets the time of a site, as its server does before commands.
+    pub(crate) fn set_time(&mut self, at: usize) {
+        let now = self.clocks(at);
+        if self.class.event == Event::WrongClock {
+            self.site(at).set_time(now);
+        } else {
+            self.site(at).store.set_time(now.wall);
+        }
+    }
+
+    /// Returns the time at which a run begins.
+    pub(crate) fn beginning(event: Event) -> u64 {
+        if event == Event::WrongClock { BEGIN } else { 10_000 }
+    }
+
+    /// Runs one seed.
+    pub(crate) fn play_clocks(&mut self) -> Result<(), String> {
+        let (mut written, mut wrong) = (Vec::new(), 0);
+        self.settle_clocks(&mut written)?;
+        for _ in 0..self.rng.usize(10..30) {
+            let at = self.rng.usize(..self.class.sites);
+            match self.rng.u8(..8) {
+                0..3 => {
+                    self.set_clock(wrong, false);
+                    if at != wrong {
+                        self.settle_clocks(&mut written)?;
+                    }
+                    wrong = at;
+                    self.set_clock(wrong, true);
+                }
+                3 => self.set_clock(wrong, false),
+                4 => (0..self.class.sites).filter(|other| *other != at).for_each(|other| {
+                    self.cuts.extend([(at, other), (other, at)]);
+                    self.unlink(at, other);
+                }),
+                5 => self.restart_with_clock(at, wrong, &mut written)?,
+                _ => {}
+            }
+            (0..self.rng.u8(1..6)).try_for_each(|_| self.use_clocks(&mut written))?;
+        }
+        self.set_clock(wrong, false);
+        self.settle_clocks(&mut written)?;
+        self.calm()?;
+        for at in 0..self.class.sites {
+            if let Some(error) = self.site(at).clock().error {
+                return Err(format!("s{at} still ignores a right clock, by {error} ms"));
+            }
+            written.iter().try_for_each(|key| self.check_ttl(at, key))?;
+        }
+        self.check()
+    }
+
+    fn set_clock(&mut self, at: usize, is_wrong: bool) {
+        let error = if is_wrong { WRONG[self.rng.usize(..WRONG.len())] } else { self.rng.i64(0..RIGHT) };
+        let lead = if self.rng.bool() { error } else { -error };
+        self.places[at].lead = lead;
+        self.tell(|| format!("the clock of s{at} is ahead by {lead}"));
+    }
+
+    /// Stops or kills a site, and starts it again. Without a link it could not know whether its clock is right.
+    fn restart_with_clock(
+        &mut self,
+        at: usize,
+        wrong: usize,
+        written: &mut Vec<Written>,
+    ) -> Result<(), String> {
+        self.settle_clocks(written)?;
+        if self.rng.bool() {
+            let (now, is_wrong) = (self.clocks(at), self.places[wrong].lead.abs() > RIGHT);
+            if self.site(at).hand_over(now).is_some_and(|heir| is_wrong && self.is_named(wrong, heir)) {
+                return Err(format!("s{wrong} becomes the home with a wrong clock"));
+            }
+        }
+        self.sync(at);
+        self.stop(at);
+        if at == wrong {
+            self.set_clock(at, true);
+        }
+        self.start(at);
+        self.tell(|| format!("s{at} has restarted"));
+        self.settle_clocks(written)
+    }
+
+    /// Links all sites, and lets them compare their clocks.
+    fn settle_clocks(&mut self, written: &mut Vec<Written>) -> Result<(), String> {
+        self.cuts.clear();
+        (0..8).try_for_each(|_| self.use_clocks(written))
+    }
+
+    /// Lets a client write and read keys with a TTL, and then some time pass.
+    fn use_clocks(&mut self, written: &mut Vec<Written>) -> Result<(), String> {
+        for at in 0..self.class.sites {
+            self.set_time(at);
+            if self.site(at).is_clock_unverified() || self.site(at).is_loading() {
+                continue;
+            }
+            let time = self.site(at).store.now();
+            if time.abs_diff(self.now) > MAX_ERROR {
+                return Err(format!("s{at} uses the time {time} at {}", self.now));
+            }
+            if self.rng.u8(..8) == 0 {
+                let (key, ttl) =
+                    (format!("xc{}", written.len()), [5_000, 15_000, 600_000][self.rng.usize(..3)]);
+                self.call(at, &format!("SET {key} v PX {ttl}"));
+                self.sync(at);
+                written.push((key, self.now + ttl));
+            }
+        }
+        self.now += 250;
+        self.running().into_iter().for_each(|at| self.round(at));
+        while self.deliver() {}
+        Ok(())
+    }
+
+    /// Checks that a key expires at the right time.
+    fn check_ttl(&mut self, at: usize, (key, deadline): &Written) -> Result<(), String> {
+        self.set_time(at);
+        match self.call(at, &format!("PEXPIRETIME {key}")) {
+            Reply::Integer(-2) if *deadline <= self.now + 2 * MAX_ERROR => Ok(()),
+            Reply::Integer(time) if time.unsigned_abs().abs_diff(*deadline) <= MAX_ERROR => Ok(()),
+            reply => Err(format!("{key} expires at {deadline}, but s{at} replies {reply:?} at {}", self.now)),
+        }
+    }
+}

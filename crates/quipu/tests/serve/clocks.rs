@@ -1,0 +1,85 @@
+//! Servers whose clocks are wrong, through libfaketime.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+use crate::{Folder, Site, program};
+
+/// A host whose wall clock can be set.
+struct Host(Folder);
+
+impl Host {
+    fn new(offset: &str) -> Self {
+        let host = Self(Folder::new());
+        host.set(offset);
+        let script = format!(
+            "#!/bin/sh\nexport LD_PRELOAD='{}' FAKETIME_TIMESTAMP_FILE='{}' FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1\n\
+             exec '{}' \"$@\"\n",
+            library().display(),
+            host.0.0.join("offset").display(),
+            program().display(),
+        );
+        std::fs::write(host.program(), script).unwrap();
+        std::fs::set_permissions(host.program(), PermissionsExt::from_mode(0o755)).unwrap();
+        host
+    }
+
+    fn program(&self) -> PathBuf {
+        self.0.0.join("quipu")
+    }
+
+    /// Sets the error of the clock, such as `+1h`.
+    fn set(&self, offset: &str) {
+        std::fs::write(self.0.0.join("next"), offset).unwrap();
+        std::fs::rename(self.0.0.join("next"), self.0.0.join("offset")).unwrap();
+    }
+}
+
+fn library() -> PathBuf {
+    let name = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    assert!(std::fs::exists(&name).unwrap(), "this test needs `{name}`; `cargo xtask test` provides it");
+    name.into()
+}
+
+fn expect_ttl(site: &Site, key: &str) {
+    let reply = site.client().until(&format!("TTL {key}"), |reply| reply != ":-2");
+    assert!((500..=602).contains(&reply[1..].parse::<i64>().unwrap()), "{key} at {}: {reply}", site.name);
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
+    let host = Host::new("+0");
+    let paris = Site::start_as(host.program().as_os_str(), "paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    paris.client().expect(&[("SET lock mine NX EX 600", "+OK")]);
+    host.set("+1h");
+    paris.client().expect(&[("SET lock yours NX", "$-1"), ("SET new v EX 600", "+OK")]);
+    paris.until_reported("the clock of this host is wrong");
+    assert!(paris.client().call("INFO replication").contains("clock_status:wrong"));
+    tokyo.client().until("INFO replication", |reply| reply.contains("clock_wrong_at:paris"));
+    host.set("+0");
+    paris.until_reported("the clock of this host is used again");
+    for site in [&paris, &tokyo] {
+        expect_ttl(site, "lock");
+        expect_ttl(site, "new");
+    }
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become_the_home() {
+    for offset in ["+1h", "-1h"] {
+        let (mut paris, host) = (Site::start("paris", ""), Host::new(offset));
+        paris.client().expect(&[("SET old v EX 600", "+OK")]);
+        let tokyo =
+            Site::start_as(host.program().as_os_str(), "tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
+        assert_eq!(tokyo.client().until("EXISTS old", |reply| reply.starts_with(':')), ":1");
+        tokyo.client().expect(&[("SET new v EX 600", "+OK")]);
+        expect_ttl(&paris, "new");
+        assert!(paris.client().call("QUIPU.HOME * tokyo").starts_with("-ERR the clock of tokyo is wrong"));
+        assert_eq!(paris.stop(), Some(0));
+        assert!(tokyo.client().call("QUIPU.HOME").contains("paris"));
+        expect_ttl(&tokyo, "old");
+    }
+}
