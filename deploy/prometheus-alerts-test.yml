@@ -19,6 +19,7 @@ tests:
       - { series: 'quipu_clock_faults_total{instance="paris"}', values: "0x10 1x20" }
       - { series: 'quipu_clock_ok{instance="oslo"}', values: "1x24 0x5" }
       - { series: 'quipu_peer_clock_ok{instance="paris", site="oslo"}', values: "1x24 0x5" }
+      - { series: 'quipu_starts{instance="paris"}', values: "4990+1x30" }
       - { series: 'quipu_memory_bytes{instance="paris"}', values: "95x30" }
       - { series: 'quipu_memory_limit_bytes{instance="paris"}', values: "100x30" }
       - { series: 'quipu_evicts{instance="paris"}', values: "0x30" }
@@ -102,6 +103,14 @@ tests:
             exp_annotations:
               summary: paris finds the clock of oslo wrong
               description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
+      - { eval_time: 10m, alertname: QuipuManyStarts }
+      - eval_time: 11m
+        alertname: QuipuManyStarts
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris }
+            exp_annotations:
+              summary: The sites of paris's cluster were started more than 5,000 times
+              description: Each start takes more memory than the last, and none is possible after 65,000. Copy the data to a new cluster.
       - eval_time: 6m
         alertname: QuipuMemoryFull
         exp_alerts:

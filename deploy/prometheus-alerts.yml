@@ -77,6 +77,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} finds the clock of {{ $labels.site }} wrong"
           description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
+      - alert: QuipuManyStarts
+        expr: quipu_starts > 5000
+        labels: { severity: warning }
+        annotations:
+          summary: The sites of {{ $labels.instance }}'s cluster were started more than 5,000 times
+          description: Each start takes more memory than the last, and none is possible after 65,000. Copy the data to a new cluster.
       - alert: QuipuMemoryFull
         expr: quipu_memory_bytes > 0.9 * quipu_memory_limit_bytes and quipu_memory_limit_bytes > 0 and quipu_evicts == 0
         for: 5m

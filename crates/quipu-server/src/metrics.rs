@@ -42,6 +42,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     let lookups = server.lookups();
     let size = |shard: &Shard| shard.log.end() - shard.log.begin();
     let is_writable = server.shards().all(|shard| shard.log.disk().problem().is_none());
+    let starts = server.shards().map(|shard| shard.site.store.starts()).max();
     let is_ready = !server.shards().any(|shard| shard.site.is_loading());
     for (name, kind, help, value) in [
         ("quipu_commands_total", "counter", "Commands executed", server.stats.commands),
@@ -70,6 +71,7 @@ pub(crate) fn text(server: &mut Server) -> String {
         ("quipu_input_bytes_total", "counter", "Bytes received from clients", server.stats.input),
         ("quipu_output_bytes_total", "counter", "Bytes sent to clients", server.stats.output),
         ("quipu_errors_total", "counter", "Error replies", server.usage.errors()),
+        ("quipu_starts", "gauge", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
         ("quipu_log_bytes", "gauge", "Size of the write-ahead log", server.sum(size)),
         ("quipu_log_writable", "gauge", "1 if the write-ahead log is writable", u64::from(is_writable)),
         ("quipu_ready", "gauge", "0 while the site is loading a snapshot", u64::from(is_ready)),

@@ -43,6 +43,8 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     let folder = config.folder(range);
     let Recovered { folder: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
         recover(config, &folder, fastrand::u64(..))?;
+    let refused = |reason| StartError::Data { path: folder.clone(), error: std::io::Error::other(reason) };
+    notes.extend(content.store.check_starts().map_err(refused)?);
     content.store.set_time(clock::wall());
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);

@@ -147,7 +147,7 @@ impl Store {
         let (piece, more) = postcard::take_from_bytes::<Piece<'_>>(piece).map_err(|_| damaged)?;
         let more: More<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
-        if piece.ids.len() >= self.lives.room() {
+        if !self.lives.has_room_for(&piece.ids) {
             return Err(damaged);
         }
         let names: Vec<_> = piece.ids.iter().map(|id| self.lives.index_of(*id)).collect();

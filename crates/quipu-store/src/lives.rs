@@ -221,9 +221,10 @@ impl Lives {
         Some(Dot::new(life, number))
     }
 
-    /// Returns the number of lives that can still be added.
-    pub(crate) fn room(&self) -> usize {
-        usize::from(Life::MAX) - self.ids.len()
+    /// Returns true if those of these lives that are new can be added, and a copy can be restored afterwards.
+    pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
+        let fits = |new: usize| self.ids.len() + new < usize::from(Life::MAX);
+        fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
     }
 
     /// Returns the number of changes that this store knows when it applies one: each later one has a higher number. This depends only

@@ -14,6 +14,7 @@ mod replay;
 mod save;
 mod scores;
 mod sets;
+mod starts;
 mod stock;
 mod streams;
 mod sums;
@@ -227,8 +228,7 @@ impl Store {
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
-        let room = self.lives.room();
-        if header.seen.len() >= room {
+        if !self.lives.has_room_for(&[header.life]) {
             return Err(FrameError::Malformed { at: 0 });
         }
         let life = self.lives.index_of(header.life);
