@@ -226,7 +226,6 @@ impl Site {
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
         self.commit(log, now);
-        self.send_clock(name, out);
         let version = wire::encode(&self.confirmed(log));
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) else { return Ok(()) };
         if !matches!(peer.sending, Sending::Nothing) {
@@ -431,7 +430,8 @@ impl Site {
         let is_level = self.store.knows(&report.version);
         let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));
         let wall = self.store.now();
-        let (is_loading, is_off) = (self.is_loading(), self.has_wrong_clock(name));
+        let is_loading = self.is_loading();
+        let is_off = self.has_wrong_clock(name);
         let Some(peer) = self.peers.get_mut(&name) else { return };
         peer.progress.has(report.life, &report.version, report.arrived, now.steady);
         // A report can be overtaken by a later one.

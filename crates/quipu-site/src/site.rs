@@ -328,7 +328,10 @@ impl Site {
                 self.trade(log, now, out);
                 (name, result)
             }
-            Input::Room(name, room) => (name, self.send(name, room, log, now, out)),
+            Input::Room(name, room) => {
+                self.send_clock(name, out);
+                (name, self.send(name, room, log, now, out))
+            }
         };
         if let Err(reason) = result {
             out.push(Effect::Unlink(name, reason));
