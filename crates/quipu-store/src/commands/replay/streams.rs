@@ -125,7 +125,7 @@ pub(super) fn is_renumbered(words: &[&[u8]], given: &[u8]) -> bool {
 fn is_referenced(stream: &Stream, id: Id, except: Option<&[u8]>) -> bool {
     stream
         .groups()
-        .any(|group| group.last < id || Some(&group.name[..]) != except && group.pending_at(id).is_some())
+        .any(|group| group.last < id || Some(&group.name[..]) != except && group.pending.at(id).is_some())
 }
 
 fn trim<'a>(
@@ -164,7 +164,7 @@ fn delete<'a>(
     let mut all = Translation::default();
     let Some(stream) = stream else { return Some(all) };
     if let Some(name) = group {
-        ids.retain(|id| stream.group(name).is_some_and(|group| group.pending_at(*id).is_some()));
+        ids.retain(|id| stream.group(name).is_some_and(|group| group.pending.at(*id).is_some()));
         all = with_ids(all, &[b"XACK", key, name], &ids);
     }
     match references {
@@ -190,7 +190,7 @@ fn give_back<'a>(
     let mut all = Translation::default();
     for text in ids {
         let id = id(text, 0).ok()?;
-        let Some(before) = group.pending_at(id).map(|pending| pending.count).or(forces.then_some(0)) else {
+        let Some(before) = group.pending.at(id).map(|pending| pending.count).or(forces.then_some(0)) else {
             continue;
         };
         let count = match given {
