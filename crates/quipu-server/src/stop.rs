@@ -2,17 +2,21 @@
 //!
 //! A clean stop pauses writes, drains the open requests, passes its homes and changes on, and sends the remaining replies.
 
+use std::fs;
 use std::future::pending;
+use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Log;
+use quipu_site::folder::{File as _, Files as _};
 use quipu_store::Output;
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
 use crate::buffers::Buffer;
 use crate::commands::Known;
+use crate::files::Folder;
 use crate::outgoing::Outgoing;
 use crate::ranges::Ranges;
 use crate::reports::Level;
@@ -44,6 +48,9 @@ const LEAVING: Duration = Duration::from_secs(5);
 
 /// Time without a command after which no client is left.
 const QUIET: Duration = Duration::from_millis(300);
+
+/// The file in a data directory with the requests that a stop could not drain.
+const ORPHANS: &str = "open-requests";
 
 /// Cells of keys that are searched for stocks without a break.
 const CELLS: u32 = 10_000;
@@ -175,7 +182,7 @@ async fn wind_down(shard: Rc<Handle>, has_replacement: bool) {
         let server = shard.borrow();
         let count = server.site.undrained_requests().count();
         let problem = format!(
-            "the home has not answered {count} requests of this site's clients: elements that it has taken for them are lost"
+            "the home has not answered {count} requests: the next start puts back the elements of pops, but other replies are lost"
         );
         server.reports.tell(Level::Warning, problem);
     }
@@ -232,12 +239,46 @@ pub(crate) async fn flush(session: &mut Session, reader: &mut ReadEnd, outgoing:
     while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..))) {}
 }
 
+impl Server {
+    /// Reads the requests that the previous stop could not drain.
+    fn load_orphans(&mut self) {
+        let shard = &mut *self.shard;
+        let problem = match fs::read(shard.folder.join(ORPHANS)) {
+            Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.log) => return,
+            Ok(_) => "it is damaged".to_owned(),
+            Err(error) if error.kind() == ErrorKind::NotFound => return,
+            Err(error) => error.to_string(),
+        };
+        shard
+            .reports
+            .tell(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
+    }
+
+    /// Saves the requests that have no result, or removes the file if there are none.
+    fn save_orphans(&self) {
+        let folder = Folder(self.folder.clone());
+        let saved = self.site.save_orphans().map_or_else(
+            || folder.remove(ORPHANS),
+            |bytes| {
+                let file = folder.create(ORPHANS)?;
+                file.append(&bytes).and_then(|()| file.sync()).and_then(|()| folder.sync())
+            },
+        );
+        if let Err(error) = saved {
+            self.reports.tell(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
+        }
+    }
+}
+
 /// Waits for a signal or `SHUTDOWN`, and then takes leave of the other sites.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.
 pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) -> Result<(), StartError> {
-    let stop = Rc::clone(&server.borrow().stop);
+    let (stop, shards) = (Rc::clone(&server.borrow().stop), server.borrow().held());
+    for range in shards {
+        server.of(range).borrow_mut().load_orphans();
+    }
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
     let has_replacement = send_clients_away(server).await;
     // What is acknowledged from now on could not reach the other sites any more.
@@ -262,6 +303,9 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
         shard.borrow_mut().commit();
         link::close_all(&shard).await;
         journal::leave(&shard).await;
+        // Late results can have put elements back.
+        shard.borrow_mut().commit();
+        shard.borrow().save_orphans();
     }
     let mut result = Ok(());
     for range in shards {

@@ -9,10 +9,11 @@
 //! - **A site that stops recalls its requests,** and waits until each has a result. Elements in transit still reach their clients.
 //! - **Only a new link, a move and a stop go through all requests.** Blocked clients therefore cost nothing while they wait.
 //!
-//! This file has the asking site's state. `outbox.rs` sends requests, `inbox.rs` executes those of other sites, and `watch.rs`
-//! compares watched keys.
+//! This file has the asking site's state. `outbox.rs` sends requests, `inbox.rs` executes those of other sites, `watch.rs`
+//! compares watched keys, and `orphans.rs` keeps requests across a restart.
 
 mod inbox;
+mod orphans;
 mod outbox;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -29,7 +30,9 @@ use crate::queue::is_null;
 use crate::site::{Effect, Now};
 use crate::tasks::Task;
 use inbox::Inbox;
+use orphans::Orphans;
 use outbox::Outbox;
+use watch::Positions;
 pub(crate) use watch::is_digest;
 
 /// Time without a sign of the home after which a client no longer waits, in milliseconds.
@@ -88,6 +91,8 @@ pub(crate) struct Requests {
     homes: BTreeMap<Vec<u8>, Home>,
     /// The requests of other sites.
     inboxes: BTreeMap<NodeName, Inbox>,
+    orphans: Orphans,
+    positions: Positions,
     /// The life that has asked.
     life: Option<ReplicaId>,
     /// The number of the last request before the latest [recall](Site::recall_requests).
@@ -210,7 +215,7 @@ impl Site {
     }
 
     /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result yet: true if its home is
-    /// linked. A home may have taken elements for these requests, and they are lost if this site stops.
+    /// linked. A home may have taken elements for these requests.
     pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
         let open = self.requests.open.range(..=self.requests.recalled);
         open.map(|(_, request)| self.silence_of(request.home.as_str()).is_some())
@@ -263,6 +268,8 @@ impl Site {
                 self.end(*number, reply, out);
             }
         }
+        self.settle_orphans(log);
+        self.requests.positions.note(log.end(), now);
         self.follow_homes();
         if (self.store.has_ready() || self.has_received()) && self.decides() && !self.is_loading() {
             self.store.set_time(now.wall);

@@ -50,6 +50,12 @@ impl Task {
     pub const NO_ROOM: &str =
         "OOM too many bytes of commands wait for their home or for an element: the command has not run";
 
+    /// Returns true if the task is one command that may take something.
+    pub(crate) fn can_put_back(&self) -> bool {
+        let [words] = &self.commands[..] else { return false };
+        self.pieces().is_some() || hands_out(&words.iter().map(|word| &word[..]).collect::<Vec<_>>())
+    }
+
     /// Returns the approximate memory of the task, in bytes.
     pub(crate) fn size(&self) -> usize {
         let words = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
@@ -98,11 +104,8 @@ impl Site {
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
     /// that was moved to another list stays there, where programs look for unfinished work.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
-        let [words] = &task.commands[..] else { return };
+        let Some(words) = task.commands.first().filter(|_| task.can_put_back()) else { return };
         let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
-        if task.pieces().is_none() && !hands_out(&words) {
-            return;
-        }
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let replies = replies.take();

@@ -152,6 +152,14 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     (keys, has_flush)
 }
 
+/// Returns the results in a frame, each after the life that has asked and the number of its request.
+pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
+    Parsed::parse(frame).into_iter().flat_map(|parsed| parsed.changes).filter_map(|change| match change {
+        Change::Result { life, number, reply, .. } => Some(((life, number), &reply[..])),
+        _ => None,
+    })
+}
+
 impl Store {
     /// Returns the format in which the store writes frames and copies.
     pub const fn format(&self) -> u8 {

@@ -106,7 +106,7 @@ pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_numbe
 pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
 pub use copy::Cursor;
 pub use databases::DATABASES;
-pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of};
+pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of, results_of};
 pub use lookups::Lookups;
 pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};

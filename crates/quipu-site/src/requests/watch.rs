@@ -4,12 +4,16 @@
 //! asking site had not seen instead: the frames in transit. The asking site watches the key until the request has ended, and so
 //! vouches for it up to the version that it sends.
 
+use std::collections::VecDeque;
+use std::num::NonZeroU64;
+
 use quipu_crdt::{Dot, Lattice, VersionVector};
 use quipu_store::Store;
 
 use super::Request;
 use crate::Site;
-use crate::log::Log;
+use crate::log::{Entry, Log};
+use crate::site::Now;
 use crate::tasks::Task;
 
 /// The first format whose releases know [`BY_VERSION`]. Earlier ones take it for the digest of other content.
@@ -24,6 +28,34 @@ const CHANGED: [u8; 20] = [u8::MAX; 20];
 /// Maximum size of the frames that one comparison reads, in bytes. Beyond it, the keys count as changed. The reply follows these
 /// frames, so the client's next attempt has fewer of them.
 const MAX_UNSEEN: usize = 32 << 20;
+
+/// Time between two [`Positions`], in milliseconds, and their maximum number. They cover the time for which a client waits.
+const POSITION_INTERVAL: u64 = 100;
+const MAX_POSITIONS: usize = 128;
+
+/// Recent ends of the log, newest first. A heartbeat can overtake a request, which then needs frames that its site has confirmed.
+#[derive(Default)]
+pub(super) struct Positions {
+    ends: VecDeque<u64>,
+    next: u64,
+}
+
+impl Positions {
+    pub(super) fn note(&mut self, end: u64, now: Now) {
+        if now.steady >= self.next && self.ends.front() != Some(&end) {
+            self.next = now.steady + POSITION_INTERVAL;
+            self.ends.truncate(MAX_POSITIONS - 1);
+            self.ends.push_front(end);
+        }
+    }
+
+    /// Returns `known` and earlier positions, at distances that double.
+    fn back_from(&self, known: u64) -> impl Iterator<Item = u64> {
+        let earlier = (1_usize..).zip(self.ends.iter().filter(move |end| **end < known));
+        let earlier = earlier.filter(|(count, _)| count.is_power_of_two()).map(|(_, end)| *end);
+        std::iter::once(known).chain(earlier).chain(self.ends.back().copied())
+    }
+}
 
 /// Returns true if these bytes are a digest of content.
 pub(crate) fn is_digest(bytes: &[u8; 20]) -> bool {
@@ -89,7 +121,7 @@ impl Site {
         task.settle_watches(is_unchanged);
     }
 
-    /// Compares the large keys of another site's task. That site had `version`, and the log before the position `known`.
+    /// Compares the large keys of another site's task. That site had `version`, and has confirmed the log before `known`.
     pub(super) fn check_watches(
         &self,
         task: &mut Task,
@@ -98,24 +130,35 @@ impl Site {
         log: &mut impl Log,
     ) {
         let names: Vec<&[u8]> = task.large_keys().collect();
-        let (mut checked, mut position, mut size) = (version.clone(), known.max(log.begin()), 0);
+        let mut starts = self.requests.positions.back_from(known);
+        if starts.find_map(|start| self.has_changed(&names, version, start, log)) == Some(false) {
+            self.check_own_watches(task);
+        } else {
+            task.settle_watches(false);
+        }
+    }
+
+    /// Returns true if a key may have changed beyond a version. Returns `None` if that depends on the log before `start`.
+    fn has_changed(
+        &self,
+        names: &[&[u8]],
+        version: &VersionVector,
+        start: u64,
+        log: &mut impl Log,
+    ) -> Option<bool> {
+        let (mut checked, mut position, mut size) = (version.clone(), start.max(log.begin()), 0);
         while position < log.end()
-            && let Some(entry) = log.read(position)
+            && let Some(Entry { frame, next, .. }) = log.read(position)
         {
-            let (frame, number) = (entry.frame, checked.of(entry.frame.life));
-            (position, size) = (entry.next, size + frame.bytes.len());
-            if frame.last <= number && size <= MAX_UNSEEN {
-                continue;
+            (position, size) = (next, size + frame.bytes.len());
+            let number = checked.of(frame.life);
+            if size > MAX_UNSEEN || frame.last > number && Store::affects(&frame.bytes, names) {
+                return Some(true);
             }
-            if size > MAX_UNSEEN || Store::affects(&frame.bytes, &names) {
-                break;
-            }
-            if let Some(last) = std::num::NonZeroU64::new(frame.last).filter(|_| frame.first <= number + 1) {
+            if let Some(last) = NonZeroU64::new(frame.last).filter(|_| frame.first <= number + 1) {
                 checked.join(&VersionVector::up_to(Dot::new(frame.life, last)));
             }
         }
-        // A frame that was not read, for whatever reason, may have changed the keys.
-        let is_unchanged = checked.includes(&self.store.version());
-        if is_unchanged { self.check_own_watches(task) } else { task.settle_watches(false) }
+        checked.includes(&self.store.version()).then_some(false)
     }
 }

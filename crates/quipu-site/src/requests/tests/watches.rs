@@ -112,3 +112,21 @@ fn a_home_of_an_earlier_release_gets_a_digest() {
     let task = update(&mut pair);
     assert_eq!(pair.forward(task), "[1]");
 }
+
+#[test]
+fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
+    for (line, reply) in [("INCR other", "[1]"), ("HSET k 0 w", "null")] {
+        let mut pair = with_hash(Pair::new());
+        let task = update(&mut pair);
+        let number = pair.ask(task);
+        let late = pair.send(TOKYO);
+        pair.call(PARIS, line);
+        for _ in 0..6 {
+            pair.call(PARIS, "INCR other");
+            pair.pass(100);
+        }
+        pair.receive(PARIS, &late);
+        pair.deliver(PARIS);
+        assert_eq!(pair.answer(TOKYO, number).as_deref(), Some(reply));
+    }
+}

@@ -3,6 +3,7 @@
 use super::until_waiting;
 use crate::Site;
 use crate::client::Client;
+use crate::nats::Nats;
 use crate::proxy::Proxy;
 
 /// Starts paris, the home, and tokyo, which reaches it through a proxy.
@@ -100,11 +101,53 @@ fn a_reply_that_is_computed_reaches_a_client_that_reads_late() {
 }
 
 #[test]
-fn a_stop_reports_requests_that_it_cannot_drain() {
+fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
     let (paris, mut tokyo, proxy) = far_apart();
-    let _worker = send(&tokyo, "BLPOP jobs 0");
-    until_waiting(&paris, 1);
+    let _workers = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
+    until_waiting(&paris, 2);
+    proxy.drop_answers();
+    let mut producer = paris.client();
+    producer.expect(&[("RPUSH jobs a b", ":2"), ("LLEN jobs", ":1")]);
     proxy.cut();
     assert_eq!(tokyo.stop(), Some(0));
-    tokyo.until_reported("the home has not answered 1 requests");
+    tokyo.until_reported("the home has not answered 2 requests");
+    // The requests also outlive a start without the home.
+    tokyo.restart();
+    assert_eq!(tokyo.stop(), Some(0));
+    proxy.heal();
+    tokyo.restart();
+    producer.until("LRANGE jobs 0 -1", |jobs| jobs == "*[\"a\" \"b\"]");
+    tokyo.kill();
+    tokyo.restart();
+    tokyo.client().until("LPOP none", |reply| reply == "$-1");
+    assert_eq!(tokyo.stop(), Some(0));
+    producer.expect(&[("LLEN jobs", ":2")]);
+    assert!(tokyo.files().all(|name| name != "open-requests"));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
+    let nats = Nats::start();
+    let proxy = Proxy::slow(nats.port, 0, u32::MAX);
+    let start =
+        |name, held, port| Site::start(name, &format!("--ranges 2 --hold {held} {}", Nats::option_at(port)));
+    let paris = start("paris", "0,1", nats.port);
+    let mut producer = paris.client();
+    producer.until("RPUSH {foo}ready job", |reply| reply == ":1");
+    let tokyo = start("tokyo", "0,1", proxy.port);
+    let mut operator = tokyo.client();
+    operator.until("LPOP {foo}none", |reply| reply == "$-1");
+    operator.until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", paris.port)));
+    let [mut blocked, mut idle] = ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
+    until_waiting(&paris, 2);
+    proxy.shape(200, None);
+    let mut popping = send(&tokyo, "LPOP {foo}ready");
+    producer.until("LLEN {foo}ready", |reply| reply == ":0");
+    producer.expect(&[("RPUSH {foo}jobs job", ":1")]);
+    operator.expect(&[("CONFIG SET hold 0", "+OK")]);
+    assert_eq!([blocked.reply(), popping.reply()], ["*[\"{foo}jobs\" \"job\"]", "\"job\""]);
+    assert!(idle.reply().starts_with("-MOVED "));
+    tokyo.until_reported("this server has released it");
+    producer.expect(&[("RPUSH {foo}later job", ":1"), ("LLEN {foo}later", ":1")]);
 }
