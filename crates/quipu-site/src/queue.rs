@@ -24,6 +24,8 @@ pub(crate) struct Queue {
     /// The same by the stored name of each key that has an element for them, and by what they want of it. A change of a key
     /// then costs the same however many clients it leaves waiting.
     keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
+    /// The keys whose clients are served once this site can decide.
+    stalled: BTreeSet<Vec<u8>>,
 }
 
 struct Waiting {
@@ -44,6 +46,10 @@ impl Queue {
     /// Returns the place of the client that came last.
     pub(crate) const fn newest(&self) -> u64 {
         self.last
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        !self.stalled.is_empty()
     }
 
     pub(crate) fn has(&self, asked: (ReplicaId, u64)) -> bool {
@@ -172,6 +178,7 @@ impl Site {
             }
             if kinds.is_empty() {
                 self.queue.keys.remove(name);
+                self.queue.stalled.remove(name);
             }
         }
         Some(waiting)
@@ -203,7 +210,12 @@ impl Site {
 
     /// Does the same, and leaves the commit of the results to the caller.
     pub(crate) fn serve_ready(&mut self, out: &mut Vec<Effect>) {
-        while self.store.has_ready() && self.decides() && !self.is_loading() {
+        while self.decides()
+            && let Some(name) = self.queue.stalled.pop_first()
+        {
+            self.store.note_ready(&name);
+        }
+        while self.store.has_ready() && !self.is_loading() {
             if self.store.take_swapped() {
                 self.follow_databases();
             }
@@ -239,6 +251,14 @@ impl Site {
             #[cfg(test)]
             crate::requests::tests::count_work();
             if !self.store.offers(name, &wanted) {
+                continue;
+            }
+            // `XREAD` decides nothing, unless its key has a home.
+            let only_reads = |Waiting { task, .. }: &Waiting| {
+                task.waits().is_some_and(|command| !command.writes) && self.home_of(task).is_none()
+            };
+            if !self.decides() && !self.queue.waiting.get(&place).is_some_and(only_reads) {
+                self.queue.stalled.insert(name.to_vec());
                 continue;
             }
             if let Some(waiting) = self.take_waiting(place) {

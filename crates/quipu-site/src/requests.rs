@@ -271,7 +271,7 @@ impl Site {
         self.settle_orphans(log);
         self.requests.positions.note(log.end(), now);
         self.follow_homes();
-        if (self.store.has_ready() || self.has_received()) && self.decides() && !self.is_loading() {
+        if (self.store.has_ready() || self.queue.is_stalled() || self.has_received()) && !self.is_loading() {
             self.store.set_time(now.wall);
             // Those who wait come before new requests.
             self.serve_waiting(log, now, out);

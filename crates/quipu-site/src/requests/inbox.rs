@@ -105,7 +105,8 @@ impl Site {
     /// Executes the received requests whose version this site has.
     pub(super) fn decide(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         for name in self.requests.inboxes.keys().copied().collect::<Vec<_>>() {
-            while !self.is_congested(name)
+            while self.decides()
+                && !self.is_congested(name)
                 && let Some(inbox) = self.requests.inboxes.get_mut(&name)
                 && let Some((asked, request)) = inbox.pop(|version| self.store.knows(version))
             {

@@ -60,3 +60,16 @@ fn a_forwarded_push_serves_a_blocked_client_before_the_next_request() {
     assert_eq!(pair.forward(task("LPOP jobs")), "null");
     assert_eq!(pair.answer(PARIS, waiting).as_deref(), Some("[jobs a]"));
 }
+
+#[test]
+fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
+    let mut pair = Pair::new();
+    let [reader, worker] = ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
+    pair.sites[PARIS].readiness.is_ready = false;
+    pair.call(PARIS, "XADD s 1-0 a b");
+    pair.call(PARIS, "RPUSH jobs a");
+    assert!(pair.answer(PARIS, reader).is_some() && pair.answers.is_empty());
+    pair.sites[PARIS].readiness.is_ready = true;
+    pair.step(PARIS, crate::Input::Tick);
+    assert_eq!(pair.answer(PARIS, worker).as_deref(), Some("[jobs a]"));
+}
