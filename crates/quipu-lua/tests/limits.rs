@@ -75,7 +75,10 @@ fn programs_that_need_too_much_are_stopped() {
         ("local s = ('x'):rep(3e6) return table.concat({s, s, s})", "not enough memory"),
         ("local s = ('x'):rep(3e6) return s .. s .. s", "not enough memory"),
         ("local s = ('x'):rep(3e6) return (s:gsub('x', 'xxx'))", "not enough memory"),
-        ("local t = {} for i = 1, 40 do t = {t, t} end return cjson.encode(t)", "not enough memory"),
+        (
+            "local t = {('x'):rep(99)} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
+            "not enough memory",
+        ),
         ("local function f() return 1 + f() end return f()", "test:1: stack overflow"),
         ("return ('a'):rep(1e5):find(('a?'):rep(1e5))", "test:1: pattern too complex"),
         ("return ('x'):rep(3e6):match('(((((.*)))))')", "not enough memory"),
@@ -83,7 +86,10 @@ fn programs_that_need_too_much_are_stopped() {
         ("return ('%q'):format(('\\0'):rep(3e6))", "not enough memory"),
         ("return cjson.encode(('\\1'):rep(3e6))", "not enough memory"),
         ("return cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')", "not enough memory"),
-        ("local t = {} for i = 1, 16 do t = {t, t, t, t} end return cmsgpack.pack(t)", "not enough memory"),
+        (
+            "local t = {('x'):rep(99)} for i = 1, 15 do t = {t, t, t, t} end return cmsgpack.pack(t)",
+            "not enough memory",
+        ),
         (
             "local function f(...) return 1 + f(...) end return f(('x'):rep(5000):byte(1, -1))",
             "not enough memory",
@@ -130,7 +136,7 @@ fn long_library_calls_pause() {
         ("return (('a'):rep(9000) .. 'b'):find(('a'):rep(1000) .. 'b', 1, true)".into(), "[8001, 9001]"),
         (
             "return pcall(string.find, ('a'):rep(1e6) .. 'b', 'b%')".into(),
-            r#"[false, "malformed pattern (ends with '%')"]"#,
+            r#"[false, "malformed pattern (ends with \'%\')"]"#,
         ),
     ] {
         machine.begin(&machine.compile(program.as_bytes(), "test").unwrap(), 8 * BYTES, 7);
