@@ -108,10 +108,15 @@ impl Group {
             put_number(bytes, pending.count);
         }
         put_number(bytes, self.consumers.len() as u64);
-        for (at, (name, time)) in self.consumers.iter().enumerate() {
+        let mut owned = vec![Vec::new(); self.consumers.len()];
+        for pending in &self.pending {
+            if let Some(own) = pending.consumer.and_then(|at| owned.get_mut(at)) {
+                own.push(pending);
+            }
+        }
+        for ((name, time), own) in self.consumers.iter().zip(owned) {
             put_text(bytes, name);
             bytes.extend(time.to_le_bytes());
-            let own: Vec<_> = self.pending.iter().filter(|pending| pending.consumer == Some(at)).collect();
             put_number(bytes, own.len() as u64);
             bytes.extend(own.iter().flat_map(|pending| raw(pending.id)));
         }

@@ -46,7 +46,7 @@
 //! # Code map
 //! - `store.rs`: local changes become frames, and remote frames become changes. `frame.rs`, `change.rs`, `steps.rs`:
 //!   their format.
-//! - `keyspace.rs`, `table.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
+//! - `keyspace.rs`, `table.rs`, `table/cells.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
 //!   counters. `object.rs`: the content of any other key. `scalar.rs`, `value.rs`: strings and counters. `number.rs`: exact
 //!   decimals. `lives.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
 //!   `order.rs`: the order of sorted sets. `remains.rs`: removed content whose memory is not free yet. `databases.rs`: the

@@ -14,7 +14,7 @@ use crate::change::{Change, FieldSum, SeenSum, Target, known_sums};
 use crate::deadlines::{Deadline, Deadlines, NEVER};
 use crate::expired::Expired;
 use crate::lives::{Author, Dot, Life, Lives};
-use crate::remains::{LARGE, Remains};
+use crate::remains::Remains;
 use crate::scalar::{Bits, Scalar, Tallies};
 use crate::tally::Packed;
 use crate::types::{
@@ -229,7 +229,7 @@ impl Object {
     /// Removes the large parts of a key that an author removes, if the author had seen all of them. Their memory is freed
     /// later.
     pub(crate) fn remove_large(&mut self, author: &Author<'_>, lives: &Lives, remains: &mut Remains) {
-        if self.parts.iter().any(|part| part.end() >= LARGE) && author.has_seen_all(lives) {
+        if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(lives) {
             self.parts.remove_large(remains);
         }
     }

@@ -9,10 +9,11 @@ use serde_bytes::Bytes;
 
 use super::chunk::{Element, Write};
 use super::position::{Position, Step, mark_of};
-use super::{ENTRY, Part, Sequence, extrapolate};
+use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Lives};
+use crate::remains::LARGE;
 
 /// Elements that are added together. They take memory for a moment.
 const BATCH: usize = 1024;
@@ -161,6 +162,10 @@ impl Part for List {
 
     fn gather(&mut self) {
         self.gather();
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES
     }
 
     fn is_empty(&self) -> bool {

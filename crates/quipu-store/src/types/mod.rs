@@ -31,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Life, Lives};
+use crate::remains::LARGE;
 pub(crate) use block::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
 pub(crate) use hash::Fields;
 pub(crate) use id::{Arrival, Id, site_mark};
@@ -164,6 +165,11 @@ pub(crate) trait Part {
     /// Returns true if something can be left when an author who had seen everything clears the part.
     fn leaves_remains(&self) -> bool {
         false
+    }
+
+    /// Returns true if removing the entries one by one would take long.
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE
     }
 
     /// Returns true if there is neither a value nor metadata. The part is then dropped.

@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use super::{AnyPart, Dot, Kind, Part};
-use crate::remains::{LARGE, Remains};
+use crate::remains::Remains;
 
 /// A type in the list.
 pub(crate) trait Typed: Part + Sized + 'static {
@@ -64,7 +64,7 @@ impl Parts {
     /// Removes all large parts of which nothing has to be left.
     pub(crate) fn remove_large(&mut self, remains: &mut Remains) {
         for part in std::mem::take(&mut self.0) {
-            if part.end() >= LARGE && !part.leaves_remains() {
+            if part.is_large() && !part.leaves_remains() {
                 remains.add(part);
             } else {
                 self.0.push(part);

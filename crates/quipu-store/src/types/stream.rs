@@ -23,9 +23,10 @@ use smallvec::SmallVec;
 
 use super::chunk::{Element, Write};
 use super::id::{Added, Arrival, Id};
-use super::{ENTRY, Part, Sequence, extrapolate, take};
+use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate, take};
 use crate::change::FieldSum;
 use crate::lives::{Author, Dot, Lives};
+use crate::remains::LARGE;
 use crate::steps::write;
 use crate::{Store, lean};
 use authors::Authors;
@@ -395,6 +396,10 @@ impl Part for Stream {
     fn gather(&mut self) {
         self.entries.gather();
         self.late.gather();
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES || self.count_groups() + self.count_consumers() >= LARGE
     }
 
     fn is_empty(&self) -> bool {

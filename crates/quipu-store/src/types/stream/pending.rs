@@ -85,7 +85,7 @@ impl PendingList {
 impl PendingList {
     /// Gives entries to a consumer, each with the number of its deliveries.
     pub(super) fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
-        let (Some((first, _)), Some((last, _))) = (entries.first(), entries.last()) else { return };
+        let Some((first, _)) = entries.first() else { return };
         let value = |count| {
             let mut value = Vec::with_capacity(consumer.len() + 1);
             write(&mut value, count);
@@ -97,8 +97,9 @@ impl PendingList {
             values.iter().map(|(id, value)| (*id, Write { time, value: Bytes::new(value), dot: author.dot }));
         if self.entries.last() < Some(*first) && entries.is_sorted_by(|one, next| one.0 < next.0) {
             // New deliveries are at the end, where many take little more time than one.
-            let new: Vec<_> = writes.map(|(id, write)| Element::of(id, write)).collect();
-            return self.change(*first, *last, &|entries| entries.add(&new));
+            self.entries.add(&writes.map(|(id, write)| Element::of(id, write)).collect::<Vec<_>>());
+            let ids = self.by_consumer.entry(consumer.to_vec()).or_default();
+            return ids.extend(entries.iter().map(|(id, _)| *id));
         }
         for (id, write) in writes {
             self.change(id, id, &|entries| entries.put(&id, write, |dot| author.has_seen(dot)));
@@ -130,8 +131,21 @@ impl PendingList {
         self.entries.gather();
     }
 
+    /// Removes some deliveries of an entry. Most often none is left, and one search is enough.
     fn remove(&mut self, id: Id, goes: &dyn Fn(Write<'_>) -> bool) {
-        self.change(id, id, &|entries| entries.retain(Some((&id, &id)), &mut |_, write| !goes(write)));
+        let (mut consumer, mut is_left) = (None, false);
+        self.entries.retain(Some((&id, &id)), &mut |_, write| {
+            consumer.get_or_insert_with(|| Name::from_slice(unpacked(write.value).1));
+            let stays = !goes(write);
+            is_left |= stays;
+            stays
+        });
+        if let Some(consumer) = consumer {
+            self.unlist(id, &consumer);
+        }
+        if is_left {
+            self.list(&self.owners(id, id));
+        }
     }
 
     /// Makes a change between two ids, both included, and updates the indexes.
@@ -139,22 +153,29 @@ impl PendingList {
         let before = self.owners(first, last);
         change(&mut self.entries);
         let after = self.owners(first, last);
-        if before == after {
-            return;
+        if before != after {
+            before.iter().for_each(|owner| self.unlist(owner.id, &owner.consumer));
+            self.list(&after);
         }
-        for Owner { id, consumer, .. } in before {
-            self.contested.remove(&id);
-            if let Some(ids) = self.by_consumer.get_mut(&consumer[..]) {
-                ids.remove(id);
-                if ids.is_empty() {
-                    self.by_consumer.remove(&consumer[..]);
-                }
-            }
-        }
-        self.contested.extend(after.iter().filter(|owner| owner.is_contested).map(|owner| owner.id));
-        for run in after.chunk_by(|one, next| one.consumer == next.consumer) {
+    }
+
+    /// Adds entries to the indexes.
+    fn list(&mut self, owners: &[Owner]) {
+        self.contested.extend(owners.iter().filter(|owner| owner.is_contested).map(|owner| owner.id));
+        for run in owners.chunk_by(|one, next| one.consumer == next.consumer) {
             let ids = self.by_consumer.entry(run[0].consumer.to_vec()).or_default();
             ids.extend(run.iter().map(|owner| owner.id));
+        }
+    }
+
+    /// Removes an entry from the indexes.
+    fn unlist(&mut self, id: Id, consumer: &[u8]) {
+        self.contested.remove(&id);
+        if let Some(ids) = self.by_consumer.get_mut(consumer) {
+            ids.remove(id);
+            if ids.is_empty() {
+                self.by_consumer.remove(consumer);
+            }
         }
     }
 
@@ -168,11 +189,14 @@ impl PendingList {
     }
 }
 
+/// The name of a consumer.
+type Name = SmallVec<[u8; 48]>;
+
 /// The content of the indexes for one entry.
 #[derive(PartialEq)]
 struct Owner {
     id: Id,
-    consumer: SmallVec<[u8; 48]>,
+    consumer: Name,
     is_contested: bool,
 }
 
