@@ -26,6 +26,7 @@ const PROGRAMS: [Program; 10] = [
     ("faketime", "faketime"),
     ("kill", "procps"),
     ("prlimit", "util-linux"),
+    ("valgrind", "valgrind"),
     // This is also the program `redis-server`, and its package does not start a service.
     ("redis-check-rdb", "redis-tools"),
 ];

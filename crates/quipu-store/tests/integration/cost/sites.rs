@@ -1,0 +1,152 @@
+//! Two sites with data of every shape, and the lines of `cases.txt`.
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{FORMAT, Frame, Receipt, Replies, Reply, Store};
+
+const NOW: u64 = 1_700_000_000_000;
+
+/// The code of one measurement.
+pub(super) type Work<'a> = &'a mut dyn FnMut();
+
+/// The site that runs the commands, and one that applies their changes.
+pub(super) struct Sites {
+    stores: [Store; 2],
+    /// The values of `N` and `M`.
+    sizes: (usize, usize),
+    /// The last reply that was a string.
+    last: Vec<u8>,
+}
+
+impl Sites {
+    pub(super) fn new(size: usize, shorter: usize) -> Self {
+        let stores = ["paris", "tokyo"].map(|name| {
+            let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+            store.write_format(FORMAT);
+            store.set_time(NOW);
+            store
+        });
+        let mut sites = Self { stores, sizes: (size, shorter), last: Vec::new() };
+        sites.stores[0].load_script(b"return redis.call('HGET', KEYS[1], 'f1')").unwrap();
+        let library = "#!lua name=costs\nredis.register_function{function_name = 'field', flags = {'no-writes'}, \
+            callback = function(keys) return redis.call('HGET', keys[1], 'f1') end}";
+        let mut replies = Replies::default();
+        sites.stores[0].function(&[b"LOAD", library.as_bytes()], &mut replies);
+        sites.check("FUNCTION LOAD", replies);
+        sites
+    }
+
+    /// Runs a step, and lets the sites exchange their changes.
+    pub(super) fn step(&mut self, line: &str, run: usize) {
+        match line.split_once(' ') {
+            Some(("select", database)) => self.stores[0].select(database.parse().unwrap()).unwrap(),
+            Some(("wait", millis)) => {
+                self.stores
+                    .iter_mut()
+                    .for_each(|store| store.set_time(store.now() + millis.parse::<u64>().unwrap()));
+            }
+            Some(("both", line)) => [0, 1].into_iter().for_each(|site| self.repeat(site, line, run)),
+            _ => self.repeat(0, line, run),
+        }
+        for (from, to) in [(0, 1), (1, 0)] {
+            let frames: Vec<_> = self.stores[from].take_frames().collect();
+            receive(&mut self.stores[to], &frames);
+        }
+    }
+
+    /// Passes the command to `measured`, and then the application of its changes. Returns true if there are any.
+    pub(super) fn measure(&mut self, line: &str, run: usize, measured: &mut dyn FnMut(Work<'_>)) -> bool {
+        let words = self.words(line, run);
+        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let ([here, there], mut replies, mut frames) = (&mut self.stores, Replies::default(), Vec::new());
+        measured(&mut || {
+            here.execute(&words, &mut replies);
+            frames.extend(here.take_frames());
+        });
+        measured(&mut || receive(there, &frames));
+        self.check(line, replies);
+        !frames.is_empty()
+    }
+
+    /// Runs a command at a site, several times if the line begins with a count.
+    fn repeat(&mut self, site: usize, line: &str, run: usize) {
+        let counted = line.strip_prefix('{').and_then(|rest| rest.split_once("} "));
+        let (count, line) = counted.map_or((1, line), |(count, line)| (self.count(count), line));
+        let (words, mut replies) = (self.words(line, run), Replies::default());
+        for number in 1..=count {
+            let words: Vec<_> =
+                words.iter().map(|word| numbered(word, counted.map(|_| number), site)).collect();
+            self.stores[site].execute(&words.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut replies);
+        }
+        self.check(line, replies);
+    }
+
+    fn check(&mut self, line: &str, mut replies: Replies) {
+        for reply in replies.take() {
+            match reply {
+                Reply::Error(error) => panic!("{line}: {error}"),
+                Reply::Bulk(text) => self.last = text,
+                _ => {}
+            }
+        }
+    }
+
+    fn count(&self, name: &str) -> usize {
+        match name {
+            "N" => self.sizes.0,
+            "M" => self.sizes.1,
+            _ => panic!("{name} is no count"),
+        }
+    }
+
+    /// Returns the words of a line, with its variables and repetitions.
+    fn words(&self, line: &str, run: usize) -> Vec<Vec<u8>> {
+        let (size, shorter) = self.sizes;
+        let variables = [
+            ("$N", size),
+            ("$M", shorter),
+            ("$K", shorter + 1),
+            ("$H", size / 2),
+            ("$L", 64 * size),
+            ("%", run + 1),
+        ];
+        let line = variables
+            .iter()
+            .fold(line.to_owned(), |line, (name, value)| line.replace(name, &value.to_string()));
+        let split = |text: &str| -> Vec<Vec<u8>> {
+            let word = |word: &str| if word == "$REPLY" { self.last.clone() } else { word.into() };
+            text.split_whitespace().map(word).collect()
+        };
+        let mut parts = line.split('{');
+        let mut words = split(parts.next().unwrap());
+        for part in parts {
+            let ((count, repeated), after) =
+                part.split_once('}').map(|(inner, after)| (inner.split_at(1), after)).unwrap();
+            let repeated = split(repeated);
+            for number in 1..=self.count(count) {
+                words.extend(repeated.iter().map(|word| numbered(word, Some(number), 0)));
+            }
+            words.extend(split(after));
+        }
+        words
+    }
+}
+
+/// Replaces `#` with the number of a repetition, and `@` with that of a site.
+fn numbered(word: &[u8], number: Option<usize>, site: usize) -> Vec<u8> {
+    let Some(number) = number else { return word.to_vec() };
+    let mut result = Vec::with_capacity(word.len() + 8);
+    for byte in word {
+        match byte {
+            b'#' => result.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
+            b'@' => result.extend_from_slice(itoa::Buffer::new().format(site).as_bytes()),
+            _ => result.push(*byte),
+        }
+    }
+    result
+}
+
+fn receive(store: &mut Store, frames: &[Frame]) {
+    for frame in frames {
+        assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
+    }
+}
