@@ -6,8 +6,9 @@ use quipu_crdt::NodeName;
 use quipu_store::lean;
 
 use crate::Site;
+use crate::journal::HEARTBEATS;
 use crate::message::Message;
-use crate::peer::{AWAY, CLOCKS_MOST};
+use crate::peer::{AWAY, CLOCKS_MOST, Peer};
 use crate::site::Effect;
 
 impl Site {
@@ -15,13 +16,36 @@ impl Site {
     pub(crate) fn away(&mut self) -> BTreeMap<NodeName, u64> {
         let started = *self.started.get_or_insert(self.store.now());
         let others = self.others();
-        let since = |name: &NodeName| match self.peers.get(name) {
-            Some(peer) if peer.is_linked() => None,
-            // The journal can still reach the site.
-            _ if self.journal.is_some() => Some(self.store.now()),
-            peer => Some(peer.and_then(|peer| peer.unlinked).unwrap_or(started)),
+        let since = |name: &NodeName| {
+            let peer = self.peers.get(name);
+            if peer.is_some_and(Peer::is_linked) {
+                return None;
+            }
+            let unlinked = peer.and_then(|peer| peer.unlinked).unwrap_or(started);
+            Some(match &self.journal {
+                None => unlinked,
+                // An older release can read the journal without a sign of life.
+                Some(_) if self.store.format() < HEARTBEATS => self.store.now(),
+                Some(journal) => unlinked.max(journal.silent_since(*name)),
+            })
         };
         lean::collect(others.into_iter().filter_map(|name| Some((name, since(&name)?))))
+    }
+
+    /// Returns the time up to which [`Site::away`] is known to hold.
+    fn away_until(&self) -> u64 {
+        let now = self.store.now();
+        self.journal.as_ref().map_or(now, |journal| journal.known_until(now))
+    }
+
+    /// Lets the journal append heartbeats while a member has no link.
+    pub(crate) fn watch_absent(&mut self) {
+        let others = self.others();
+        let is_away = |name: &NodeName| !self.peers.get(name).is_some_and(Peer::is_linked);
+        let is_wanted = self.store.format() >= HEARTBEATS && others.iter().any(is_away);
+        if let Some(journal) = &mut self.journal {
+            journal.tend_heartbeats(&others, is_wanted, self.store.now());
+        }
     }
 
     /// Tells the linked sites which members have no link to this one, if there are any.
@@ -31,7 +55,7 @@ impl Site {
             return;
         }
         let members = away.iter().map(|(name, since)| (name.as_str(), *since)).collect();
-        let message = Message::Away { time: self.store.now(), members }.encode();
+        let message = Message::Away { time: self.away_until(), members }.encode();
         let linked = self.peers.iter().filter(|(_, peer)| peer.is_linked() && peer.reads() >= AWAY);
         out.extend(linked.map(|(name, _)| Effect::Send(*name, message.clone())));
     }
@@ -43,7 +67,7 @@ impl Site {
         if away.is_empty() || self.store.format() < AWAY {
             return None;
         }
-        let (mut since, mut until) = (away.values().copied().max()?, self.store.now());
+        let (mut since, mut until) = (away.values().copied().max()?, self.away_until());
         for peer in self.peers.values().filter(|peer| peer.is_linked()) {
             let (time, theirs) = &peer.away;
             until = until.min(*time).min(peer.time);

@@ -211,7 +211,8 @@ impl Site {
     /// Lets clients use content that came from another site, once it is complete here and in the data folder.
     pub(crate) fn open_if_complete(&mut self) {
         let is_complete = self.target.as_ref().is_some_and(|target| self.store.knows(target));
-        if is_complete && self.copies.awaited.is_none() {
+        let is_behind = self.journal.as_ref().is_some_and(crate::journal::Journal::is_incomplete);
+        if is_complete && !is_behind && self.copies.awaited.is_none() {
             self.open_to_clients();
         }
     }

@@ -12,16 +12,19 @@
 //! - **Messages are removed only if the copy before the newest one covers them.** Sites that were online can then read on.
 //!
 //! `engine.rs` has the requests to the engine, and `copy.rs` the copies. `cluster.rs` says to which cluster a journal belongs, and
-//! `reader.rs` has the sites that only read it.
+//! `reader.rs` has the sites that only read it. `parts.rs` splits large contents, `loss.rs` handles messages that the engine has
+//! removed, and `heartbeats.rs` tells which members are absent.
 
 mod cluster;
 mod copy;
 mod engine;
+mod heartbeats;
+mod loss;
+mod parts;
 mod reader;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector, wire};
@@ -34,8 +37,12 @@ use crate::log::Log;
 use crate::progress::Progress;
 use crate::site::{Effect, Now, Reason};
 pub use engine::{Ask, Posted, Told};
+pub(crate) use heartbeats::HEARTBEATS;
 
 use copy::{Copied, Saving};
+use heartbeats::Heartbeats;
+use loss::Loss;
+use parts::{Incoming, Outgoing, Received};
 
 /// The beginning of the address of a site that uses a journal. The world decides about the rest.
 pub const ON_JOURNAL: &str = "log:";
@@ -55,10 +62,6 @@ const AGAIN: std::ops::Range<u64> = 100..500;
 /// Time after which an engine has its messages on disk, in milliseconds. Until then, the sites must be able to append them again.
 const SYNCED_AFTER: u64 = 300_000;
 
-/// The flags of a message: it is the first part of its content, the last one, or both.
-const FIRST: u8 = 1;
-const LAST: u8 = 2;
-
 /// The journal as a site sees it.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Journal {
@@ -72,8 +75,8 @@ pub(crate) struct Journal {
     seen: VersionVector,
     /// The position of the last message that was read, and its checksum if it is known.
     read: (u64, Option<u32>),
-    /// The position of the first message that the journal had when the session began.
-    first: u64,
+    loss: Loss,
+    heartbeats: Heartbeats,
     /// The position of this site's last message.
     own: u64,
     /// The number of messages that the site has made.
@@ -87,9 +90,9 @@ pub(crate) struct Journal {
     /// The newest frames in the message that is being appended, and true if it announces a copy.
     appending: Option<(VersionVector, bool)>,
     /// The remaining parts of that message.
-    rest: VecDeque<Vec<u8>>,
-    /// The contents of which only the first parts have arrived.
-    parts: BTreeMap<NodeName, Vec<u8>>,
+    outgoing: Outgoing,
+    /// The unfinished contents up to the last message that was read.
+    parts: Incoming,
     copied: Option<Copied>,
     /// The checksum of the message up to which the copy goes that the session has found.
     sum: Option<u32>,
@@ -155,15 +158,16 @@ impl Journal {
             life: 0,
             seen: VersionVector::default(),
             read: (0, None),
-            first: 1,
+            loss: Loss::default(),
+            heartbeats: Heartbeats::default(),
             own: 0,
             messages: 0,
             fence: 0,
             founder: None,
             owner: 0,
             appending: None,
-            rest: VecDeque::new(),
-            parts: BTreeMap::new(),
+            outgoing: Outgoing::new(),
+            parts: Incoming::default(),
             copied: None,
             sum: None,
             loading: None,
@@ -184,11 +188,6 @@ impl Journal {
     /// Returns true while frames can be appended.
     pub(crate) fn is_open(&self) -> bool {
         self.stage == Stage::Open
-    }
-
-    /// Returns true if the journal has everything, with the copy.
-    const fn is_whole(&self) -> bool {
-        self.first <= 1 || self.copied.is_some()
     }
 
     /// Returns the position of the site's log up to which the journal has everything.
@@ -220,7 +219,7 @@ impl Journal {
     /// Begins again, because the engine has lost messages.
     fn forget(&mut self, now: Now) {
         (self.read, self.copied, self.kept) = ((0, None), None, (0, 0, now.steady));
-        (self.seen, self.owner) = (VersionVector::default(), 0);
+        (self.seen, self.owner, self.parts) = (VersionVector::default(), 0, Incoming::default());
         self.begin_progress(now);
     }
 
@@ -235,44 +234,38 @@ impl Journal {
     fn end_session(&mut self, next: u64) {
         (self.stage, self.next) = (Stage::Away, next);
         (self.appending, self.loading, self.saving) = (None, None, None);
-        self.rest.clear();
-        self.parts.clear();
+        self.outgoing.cancel();
     }
 
-    /// Appends the next part of the content that is under way.
-    fn append(&mut self, out: &mut Vec<Effect>) {
-        if let Some(part) = self.rest.pop_front() {
-            out.push(Effect::Journal(Ask::Append(self.own, part)));
-        }
+    /// Appends the next part of the content that is under way. Returns false if there is none.
+    fn append(&mut self, now: Now, out: &mut Vec<Effect>) -> bool {
+        let Some(part) = self.outgoing.next(now.steady) else { return false };
+        out.push(Effect::Journal(Ask::Append(self.own, part)));
+        true
     }
 
     /// Appends a content, in parts if it is large.
-    fn append_all(&mut self, content: &[u8], version: VersionVector, out: &mut Vec<Effect>) {
-        let count = content.len().div_ceil(MOST);
-        self.rest = (content.chunks(MOST).enumerate())
-            .map(|(at, part)| {
-                let flags = if at == 0 { FIRST } else { 0 } | if at + 1 == count { LAST } else { 0 };
-                [&[flags], part].concat()
-            })
-            .collect();
+    fn append_all(&mut self, content: Vec<u8>, version: VersionVector, now: Now, out: &mut Vec<Effect>) {
+        self.outgoing.begin(content);
         let announces = self.copied.as_ref().is_some_and(|copied| copied.is_news);
         self.appending = Some((version, announces));
-        self.append(out);
+        self.append(now, out);
     }
 
-    /// Returns the content that a message completes.
-    fn complete(&mut self, posted: &Posted) -> Option<Vec<u8>> {
-        let (flags, part) = posted.message.split_first()?;
-        if flags & FIRST != 0 {
-            self.parts.remove(&posted.site);
+    /// Notes the next message, and returns the content that it completes.
+    fn complete(&mut self, posted: &Posted, sum: u32, now: Now) -> Option<Vec<u8>> {
+        if posted.position > self.read.0 + 1 {
+            self.note_removed(posted.position - 1);
+            self.parts = Incoming::default();
         }
-        if flags & LAST == 0 {
-            self.parts.entry(posted.site).or_default().extend_from_slice(part);
-            return None;
+        self.read = (posted.position, Some(sum));
+        self.grown += posted.message.len() as u64;
+        match self.parts.add(posted, now.steady) {
+            Received::Content(content) => return Some(content),
+            Received::Incomplete => {}
+            Received::Orphan => self.note_removed(posted.position),
         }
-        let mut content = self.parts.remove(&posted.site).unwrap_or_default();
-        content.extend_from_slice(part);
-        Some(content)
+        None
     }
 }
 
@@ -298,7 +291,11 @@ impl Site {
                 if journal.read.0 > last || journal.read.0 < first {
                     journal.forget(now);
                 }
-                (journal.first, journal.own, journal.stage) = (first, own, Stage::Fencing);
+                (journal.loss.until, journal.own, journal.stage) = (first - 1, own, Stage::Fencing);
+                if journal.loss.read > last {
+                    journal.loss.read = 0;
+                }
+                journal.parts.refresh(now.steady);
                 if journal.only_reads {
                     // A copy can cover the last message.
                     (journal.stage, journal.fence) = (Stage::Choosing, last + 1);
@@ -306,13 +303,14 @@ impl Site {
                 }
                 let founded = if last == 0 { self.rng.u64(1..) } else { 0 };
                 let content = self.journal_head(founded);
-                self.with_journal(|journal| journal.append_all(&content, VersionVector::default(), out));
+                self.with_journal(|journal| journal.append_all(content, VersionVector::default(), now, out));
             }
             Told::Appended(position) => self.note_appended(position, log, now, out),
             Told::Read(messages) => self.read_journal(messages, log, now, out),
             Told::Part(part) => self.load(part, log, now, out),
             Told::Saved => self.go_on_saving(log, now, out),
             Told::Room => self.publish(log, now, out),
+            Told::Removed(position) => journal.note_removed(position),
         }
     }
 
@@ -327,6 +325,11 @@ impl Site {
             journal.stage = Stage::Beginning;
             out.push(Effect::Journal(Ask::Begin));
         }
+        if journal.is_open() {
+            journal.parts.drop_abandoned(now.steady);
+        }
+        self.check_gap(now, out);
+        self.watch_absent();
         self.publish(log, now, out);
         self.save_to_journal(log, now, out);
     }
@@ -335,8 +338,10 @@ impl Site {
     fn journal_head(&mut self, founded: u64) -> Vec<u8> {
         let (cluster, life) = (self.cluster(), self.store.id());
         let cluster = if cluster == 0 { founded } else { cluster };
+        let time = self.store.now();
         let number = self.with_journal(|journal| {
             journal.messages += 1;
+            journal.heartbeats.note_made(journal.messages, time);
             journal.messages
         });
         let number = number.unwrap_or_default();
@@ -348,8 +353,9 @@ impl Site {
     fn note_appended(&mut self, position: u64, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let Some(journal) = &mut self.journal else { return };
         journal.own = position;
-        if !journal.rest.is_empty() {
-            return journal.append(out);
+        journal.outgoing.acknowledge(now.steady);
+        if journal.append(now, out) {
+            return;
         }
         if let Some((version, announces)) = journal.appending.take() {
             journal.has(&version, now);
@@ -382,13 +388,14 @@ impl Site {
             frames = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&up_to(frame));
         };
-        let sent = journal.progress.next(log, (me, until), now.steady, BATCH, &mut add);
+        let sent = journal.progress.next(log, (me, until), now.steady, journal.outgoing.batch(), &mut add);
         if sent.is_err() || journal.progress.lacks_forgotten(log, &version) {
             journal.must_save = true;
         }
-        if !frames.is_empty() || journal.copied.as_ref().is_some_and(|copied| copied.is_news) {
+        let announces = journal.copied.as_ref().is_some_and(|copied| copied.is_news);
+        if !frames.is_empty() || announces || journal.is_heartbeat_due(now.steady) {
             let content = [self.journal_head(0), frames].concat();
-            self.with_journal(|journal| journal.append_all(&content, last, out));
+            self.with_journal(|journal| journal.append_all(content, last, now, out));
         }
     }
 
@@ -400,7 +407,7 @@ impl Site {
                 let is_copied =
                     journal.copied.as_ref().is_some_and(|copied| copied.position == posted.position);
                 journal.forget(now);
-                journal.is_copy_ahead = is_copied;
+                (journal.is_copy_ahead, journal.loss.read) = (is_copied, 0);
                 return journal.end_session(now.steady);
             }
             if posted.position <= journal.read.0 {
@@ -409,9 +416,8 @@ impl Site {
             if posted.position == 1 {
                 journal.founder = Some(posted.site);
             }
-            journal.read = (posted.position, Some(sum));
-            journal.grown += posted.message.len() as u64;
-            let Some(content) = journal.complete(posted) else { continue };
+            journal.heartbeats.note_site(posted.site, self.store.now());
+            let Some(content) = journal.complete(posted, sum, now) else { continue };
             if let Err(reason) = self.learn_all(&content, log, now) {
                 out.push(Effect::Tell(NodeName::new("log"), reason.text.into()));
                 // An operator must act.
@@ -419,8 +425,8 @@ impl Site {
                 return;
             }
         }
-        self.open_if_complete();
         self.arrive(now, out);
+        self.open_if_complete();
         let after = self.journal.as_ref().filter(|journal| journal.stage >= Stage::Reading);
         out.extend(after.map(|journal| Effect::Journal(Ask::Read(journal.read.0))));
     }
@@ -433,13 +439,17 @@ impl Site {
         if self.journal.as_ref().is_some_and(|journal| ![0, journal.owner].contains(&head.cluster)) {
             return Ok(());
         }
-        let is_open = self.journal.as_ref().is_some_and(Journal::is_open);
+        let is_news = |journal: &Journal| journal.read.0 + u64::from(journal.only_reads) > journal.fence;
+        let is_news = self.journal.as_ref().is_some_and(is_news);
         // The first part of the copy has told what was there when the session began.
-        if let Some((position, version)) = head.copied.filter(|_| is_open) {
+        if let Some((position, version)) = head.copied.filter(|_| is_news) {
             let version = wire::decode(version).map_err(|_| damaged(postcard::Error::SerdeDeCustom))?;
             self.with_journal(|journal| journal.note_copy(position, version, false, now));
         }
         let (mut last, is_own) = (VersionVector::default(), head.life == self.store.id());
+        if is_own {
+            self.with_journal(|journal| journal.heartbeats.note_own(head.number));
+        }
         while !rest.is_empty() {
             let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).map_err(damaged)?;
             rest = more;

@@ -26,25 +26,28 @@ impl Site {
 
     /// Opens the journal once the site has read up to the beginning of the session, and the site once it has the content.
     pub(super) fn arrive(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let me = self.name();
+        let (me, lacks) = (self.name(), self.lacks_snapshot());
         let Some(journal) = &mut self.journal else { return };
         // A site that only reads has no message of its own to wait for.
-        let is_behind = journal.read.0 + u64::from(journal.only_reads) < journal.fence;
+        let is_behind =
+            journal.read.0.max(journal.loss.until) + u64::from(journal.only_reads) < journal.fence;
         if journal.stage < Stage::Reading || is_behind {
             return;
         }
         if journal.stage == Stage::Reading {
             journal.stage = Stage::Open;
-            let lacks = journal.copied.as_ref().is_some_and(|copied| !self.store.knows(&copied.version));
             if lacks {
                 journal.must_load = true;
                 return journal.end_session(now.steady);
             }
-            out.push(Effect::Tell(NodeName::new("log"), crate::IN_SYNC.into()));
+            if !journal.has_gap() {
+                out.push(Effect::Tell(NodeName::new("log"), crate::IN_SYNC.into()));
+            }
         }
+        self.check_gap(now, out);
+        let Some(journal) = self.journal.as_ref().filter(|journal| journal.is_open()) else { return };
         let is_founder = journal.founder == Some(me) && journal.copied.is_none() && !journal.only_reads;
-        // A site that has all content writes a copy if the engine has lost it.
-        let (is_whole, founded) = (journal.is_whole() && self.waiting.stuck().is_none(), journal.owner);
+        let (is_whole, founded) = (!journal.is_incomplete() && self.waiting.stuck().is_none(), journal.owner);
         if !self.is_loading() || self.target.is_some() || !is_whole {
             return;
         }

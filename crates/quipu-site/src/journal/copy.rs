@@ -5,7 +5,7 @@ use quipu_store::{Cursor, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{Ask, Journal, SYNCED_AFTER, Stage};
+use super::{Ask, Incoming, Journal, SYNCED_AFTER, Stage};
 use crate::Site;
 use crate::log::Log;
 use crate::message::Message;
@@ -119,7 +119,7 @@ impl Site {
                 journal.forget(now);
             }
             journal.is_copy_ahead |= position >= journal.fence;
-            journal.must_save |= journal.is_copy_ahead || title.is_none() && journal.first > 1;
+            journal.must_save |= journal.is_copy_ahead;
         });
         if let Some(title) = title {
             self.check_cluster(title.cluster).map_err(|reason| reason.text)?;
@@ -134,7 +134,7 @@ impl Site {
                 return Ok(());
             }
             if is_known && journal.read.0 < title.position && !journal.is_copy_ahead {
-                journal.read = (title.position, title.sum);
+                (journal.read, journal.parts) = ((title.position, title.sum), Incoming::default());
                 // The messages that were read before are not compared, so they can be lost.
                 journal.seen =
                     journal.copied.as_ref().map_or_else(Default::default, |copied| copied.version.clone());
@@ -178,6 +178,7 @@ impl Site {
                 let store = journal.loading.take().ok_or(DAMAGED)?;
                 let position = journal.copied.as_ref().filter(|_| !journal.is_copy_ahead);
                 journal.read = position.map_or((0, None), |copied| (copied.position, journal.sum));
+                journal.parts = Incoming::default();
                 if !self.use_copy(*store, target, log, now, out) {
                     return Err(LACKS.to_owned());
                 }
@@ -196,8 +197,8 @@ impl Site {
         let may_save = !self.only_reads();
         let is_whole = !self.is_loading() && self.waiting.is_empty();
         let (least, flushes) = (self.settings.copy_after, self.store.flushes());
+        let (lacks, closes_gap) = (self.lacks_snapshot(), self.may_close_gap(is_first, now));
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
-        let lacks = journal.copied.as_ref().is_some_and(|copied| !self.store.knows(&copied.version));
         if lacks && now.steady >= *journal.lacks.get_or_insert(now.steady) + GAP {
             journal.must_load = true;
             return journal.end_session(now.steady);
@@ -206,7 +207,8 @@ impl Site {
             journal.lacks = None;
         }
         let has_grown = journal.grown > least.max(journal.size) || journal.flushes != flushes;
-        let is_due = may_save && (journal.must_save || is_first && has_grown);
+        let is_wanted = journal.must_save || is_first && has_grown;
+        let is_due = may_save && if journal.has_gap() { closes_gap } else { is_wanted };
         // An older copy must not take the place of one that another site has completed meanwhile.
         let newest = journal.copied.as_ref().map_or(0, |copied| copied.position);
         match &mut journal.saving {

@@ -47,6 +47,8 @@ pub enum Told<'a> {
     Failed,
     /// The site may have frames to append. This comes soon after a commit.
     Room,
+    /// The engine no longer has the message at this position. It may lack earlier ones too.
+    Removed(u64),
 }
 
 /// A message of the journal.

@@ -1,5 +1,7 @@
 //! Rules of the journal whose violation is too rare for the fault search.
 
+mod faults;
+
 use std::num::NonZeroU64;
 
 use quipu_crdt::{NodeName, ReplicaId};

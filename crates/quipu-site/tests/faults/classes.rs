@@ -89,7 +89,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 34] = [
+pub(crate) const CLASSES: [Class; 35] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -184,6 +184,7 @@ pub(crate) const CLASSES: [Class; 34] = [
         ..JOURNAL
     },
     Class { name: "a journal and sites that join", kills: true, event: Event::Join, ..JOURNAL },
+    Class { name: "a journal and deadlines", kills: true, event: Event::Expiry, ..JOURNAL },
     Class { name: "a journal that loses its end", kills: true, event: Event::Fallback, ..JOURNAL },
     Class { name: "a journal and sites without disks", kills: true, event: Event::Diskless, ..JOURNAL },
     Class {

@@ -104,6 +104,7 @@ mod class {
         stocks_and_absence: "stocks and long absence of a forgotten site",
         journal: "a journal, lost answers and killed processes",
         journal_and_joins: "a journal and sites that join",
+        journal_and_expiry: "a journal and deadlines",
         journal_and_power: "a journal that loses its end",
         journal_and_no_disks: "a journal and sites without disks",
         journal_and_patches: "a journal and patches",

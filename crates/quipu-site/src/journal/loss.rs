@@ -1,0 +1,100 @@
+//! Messages that the engine has removed although no snapshot covers them: a *gap*.
+//!
+//! A retention limit or a purge leaves a gap. Only a newer snapshot closes it, and only a site that has all changes may write that:
+//! one that had read the messages, or that has caught up with every other member since. Until then, no new site serves clients.
+
+use quipu_crdt::NodeName;
+
+use super::{Journal, Stage};
+use crate::Site;
+use crate::site::{Effect, IN_SYNC, Now};
+
+const LOST: &str = "the shared log has lost messages that no snapshot covers: waiting for a snapshot from a site with all \
+    changes (start or forget the members that are down)";
+
+/// Time for which a site leaves the snapshot to the first site and waits for links, in milliseconds.
+const DELAY: u64 = 3000;
+
+/// What the engine has removed, and what that means for this site.
+#[derive(Default)]
+pub(super) struct Loss {
+    /// The highest position that the engine no longer has.
+    pub(super) until: u64,
+    /// The position up to which this site has the content of every message.
+    pub(super) read: u64,
+    /// The value of `until` at which the site last read the journal again.
+    reread: u64,
+    /// The time at which the gap was found.
+    since: Option<Now>,
+}
+
+impl Journal {
+    pub(super) fn has_gap(&self) -> bool {
+        self.loss.until > self.copied.as_ref().map_or(0, |copied| copied.position)
+    }
+
+    /// Returns true if the site may lack the content of removed messages.
+    const fn has_missed(&self) -> bool {
+        self.loss.read < self.loss.until
+    }
+
+    /// Returns true if a site that is loading must not serve clients yet.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.has_missed() || self.stage == Stage::Reading
+    }
+
+    pub(super) fn note_removed(&mut self, position: u64) {
+        self.loss.until = self.loss.until.max(position);
+    }
+}
+
+impl Site {
+    /// Returns true if the site uses a journal that lacks messages which no snapshot covers.
+    pub fn has_journal_gap(&self) -> bool {
+        self.journal.as_ref().is_some_and(Journal::has_gap)
+    }
+
+    /// Returns true if the newest snapshot has changes that this site lacks.
+    pub(super) fn lacks_snapshot(&self) -> bool {
+        let copied = self.journal.as_ref().and_then(|journal| journal.copied.as_ref());
+        copied.is_some_and(|copied| !self.store.knows(&copied.version))
+    }
+
+    /// Notes how far the site has everything, and reports the beginning and the end of a gap.
+    pub(super) fn check_gap(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let lacks = self.lacks_snapshot();
+        let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
+        let mut tell = |text: &'static str| out.push(Effect::Tell(NodeName::new("log"), text.into()));
+        if !journal.has_gap() {
+            if !lacks {
+                journal.loss.read = journal.read.0.max(journal.loss.until);
+            }
+            if journal.loss.since.take().is_some() {
+                tell(IN_SYNC);
+            }
+        } else if journal.has_missed() && journal.loss.reread < journal.loss.until {
+            // A new session finds the newest snapshot, and appends the lost frames that this site has.
+            journal.loss.reread = journal.loss.until;
+            journal.forget(now);
+            journal.end_session(now.steady);
+        } else {
+            journal.loss.since.get_or_insert(now);
+            tell(LOST);
+        }
+    }
+
+    /// Returns true if this site may write the snapshot that closes a gap. `is_first` is true for the site that usually writes them.
+    pub(super) fn may_close_gap(&mut self, is_first: bool, now: Now) -> bool {
+        let Some(journal) = &self.journal else { return false };
+        let Some(since) = journal.loss.since else { return false };
+        let has_waited = now.steady >= since.steady + DELAY;
+        if !journal.has_missed() {
+            return is_first || has_waited;
+        }
+        let mut others = self.others();
+        others.extend(self.peers.iter().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| *name));
+        // A peer's time advances only while this site has all changes of that peer.
+        has_waited
+            && others.iter().all(|name| self.peers.get(name).is_some_and(|peer| peer.time >= since.wall))
+    }
+}

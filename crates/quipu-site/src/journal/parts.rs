@@ -1,0 +1,125 @@
+//! Contents that travel as several messages, because they are large or the connection is slow.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+
+use super::{BATCH, MOST, Posted};
+
+/// The flags of a message: it is the first part of its content, the last one, or both.
+const FIRST: u8 = 1;
+const LAST: u8 = 2;
+
+/// The smallest limit for a part, in bytes.
+const MIN_PART: usize = 16 << 10;
+
+/// The time of an append below which parts grow, in milliseconds. They shrink above twice this time.
+const FAST: u64 = 750;
+
+/// Time without a further part after which a content is dropped, in milliseconds. Its author's session has ended by then.
+const PART_TIMEOUT: u64 = 60_000;
+
+/// The content that this site appends.
+///
+/// An append times out if its message takes too long, so the size of the parts follows the speed of the connection.
+pub(super) struct Outgoing {
+    content: Vec<u8>,
+    sent: usize,
+    /// The limit for a part, in bytes.
+    limit: usize,
+    /// The size of the part that is not acknowledged yet.
+    in_flight: usize,
+    /// The time of the latest append.
+    pub(super) latest: u64,
+}
+
+impl Outgoing {
+    pub(super) const fn new() -> Self {
+        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: 0 }
+    }
+
+    /// Returns the size of the frames that usually fit into one message.
+    pub(super) fn batch(&self) -> usize {
+        BATCH.min(self.limit / 2)
+    }
+
+    pub(super) fn begin(&mut self, content: Vec<u8>) {
+        (self.content, self.sent) = (content, 0);
+    }
+
+    /// Returns the next message, unless the content is complete.
+    pub(super) fn next(&mut self, now: u64) -> Option<Vec<u8>> {
+        let part = self.content[self.sent..].chunks(self.limit).next()?;
+        let is_last = self.sent + part.len() == self.content.len();
+        let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
+        let message = [&[flags], part].concat();
+        (self.sent, self.in_flight, self.latest) = (self.sent + part.len(), part.len(), now);
+        if is_last {
+            self.begin(Vec::new());
+        }
+        Some(message)
+    }
+
+    /// Notes that the latest message is stored.
+    pub(super) fn acknowledge(&mut self, now: u64) {
+        let (size, time) = (std::mem::take(&mut self.in_flight), now.saturating_sub(self.latest));
+        if time < FAST && size >= self.batch() {
+            self.limit = MOST.min(2 * self.limit);
+        } else if time > 2 * FAST && size > MIN_PART {
+            self.limit = MIN_PART.max(size / 2);
+        }
+    }
+
+    /// Drops the content at the end of a session.
+    pub(super) fn cancel(&mut self) {
+        let size = std::mem::take(&mut self.in_flight);
+        if size > MIN_PART {
+            self.limit = MIN_PART.max(size / 4);
+        }
+        self.begin(Vec::new());
+    }
+}
+
+/// The contents of which only the first parts were read: at most one of each site, with the time of its latest part.
+#[derive(Default)]
+pub(super) struct Incoming(BTreeMap<NodeName, (u64, Vec<u8>)>);
+
+/// The result of reading a message.
+pub(super) enum Received {
+    Content(Vec<u8>),
+    /// The content has further parts.
+    Incomplete,
+    /// The beginning of the content is missing.
+    Orphan,
+}
+
+impl Incoming {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, posted: &Posted, now: u64) -> Received {
+        let Some((flags, part)) = posted.message.split_first() else { return Received::Incomplete };
+        let mut content = match self.0.remove(&posted.site) {
+            _ if flags & FIRST != 0 => Vec::new(),
+            Some((_, content)) => content,
+            None => return Received::Orphan,
+        };
+        content.extend_from_slice(part);
+        if flags & LAST != 0 {
+            return Received::Content(content);
+        }
+        self.0.insert(posted.site, (now, content));
+        Received::Incomplete
+    }
+
+    /// Restarts the timeouts, after a time in which nothing could be read.
+    pub(super) fn refresh(&mut self, now: u64) {
+        self.0.values_mut().for_each(|(time, _)| *time = now);
+    }
+
+    /// Drops the contents whose authors have stopped. They would prevent every further snapshot.
+    pub(super) fn drop_abandoned(&mut self, now: u64) {
+        self.0.retain(|_, (time, _)| now < *time + PART_TIMEOUT);
+    }
+}

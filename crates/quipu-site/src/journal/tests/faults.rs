@@ -1,0 +1,256 @@
+//! Sites without links on an engine that loses messages, ends sessions or is slow.
+
+use std::collections::VecDeque;
+
+use quipu_store::Reply;
+
+use super::site;
+use crate::journal::{Ask, Posted, Told};
+use crate::{CopyStep, Effect, Input, MemoryLog, Now, Site};
+
+#[derive(Default)]
+struct World {
+    now: u64,
+    last: u64,
+    messages: Vec<Posted>,
+    snapshot: Option<Vec<Vec<u8>>>,
+    /// Longer messages time out.
+    max_message: Option<usize>,
+    nodes: Vec<Node>,
+}
+
+struct Node {
+    site: Site,
+    log: MemoryLog,
+    asks: VecDeque<Ask>,
+    parts: VecDeque<Vec<u8>>,
+    is_down: bool,
+    told: String,
+}
+
+impl World {
+    /// Returns a cluster whose members all know each other.
+    fn with(names: &[&str]) -> Self {
+        let mut world = Self { now: 1_000_000, ..Self::default() };
+        for name in names {
+            world.add(name);
+            world.run(1);
+        }
+        world
+    }
+
+    fn add(&mut self, name: &str) -> usize {
+        let (site, log, asks, parts) =
+            (site(name, 0), MemoryLog::default(), VecDeque::new(), VecDeque::new());
+        self.nodes.push(Node { site, log, asks, parts, is_down: false, told: String::new() });
+        self.nodes.len() - 1
+    }
+
+    fn call(&mut self, at: usize, line: &str) -> Reply {
+        self.nodes[at].site.call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    }
+
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..10 * seconds {
+            self.tick();
+            while (0..self.nodes.len()).any(|at| self.answer(at)) {}
+        }
+    }
+
+    fn tick(&mut self) {
+        self.now += 100;
+        for at in 0..self.nodes.len() {
+            if !self.nodes[at].is_down {
+                self.step(at, Input::Tick);
+            }
+        }
+    }
+
+    fn step(&mut self, at: usize, input: Input<'_>) {
+        let (node, mut out) = (&mut self.nodes[at], Vec::new());
+        node.site.step(input, &mut node.log, Now { wall: self.now, steady: self.now }, &mut out);
+        for effect in out {
+            match effect {
+                Effect::Journal(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),
+                Effect::Journal(ask) => self.nodes[at].asks.push_back(ask),
+                Effect::Copy(CopyStep::Part(_)) => self.step(at, Input::CopyRoom),
+                Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
+                Effect::Tell(_, text) => self.nodes[at].told = text.into_owned(),
+                _ => {}
+            }
+        }
+    }
+
+    fn fail(&mut self, at: usize) {
+        self.nodes[at].asks.clear();
+        self.step(at, Input::Journal(Told::Failed));
+    }
+
+    fn stop(&mut self, at: usize) {
+        self.fail(at);
+        self.nodes[at].is_down = true;
+    }
+
+    /// Answers one request of a site. Returns false if none can be answered.
+    fn answer(&mut self, at: usize) -> bool {
+        let (node, messages) = (&mut self.nodes[at], &mut self.messages);
+        let next = |after: u64| messages.iter().find(|posted| posted.position > after).cloned();
+        let is_ready = |ask: &Ask| !matches!(ask, Ask::Read(after) if next(*after).is_none());
+        let Some(ask) = node.asks.iter().position(is_ready).and_then(|at| node.asks.remove(at)) else {
+            return false;
+        };
+        let site = node.site.name();
+        let own = messages.iter().rfind(|posted| posted.site == site).map_or(0, |posted| posted.position);
+        let (posted, part): (Vec<Posted>, _);
+        let told = match ask {
+            Ask::Begin => {
+                let first = messages.first().map_or(self.last + 1, |posted| posted.position);
+                Told::Began { first, last: self.last, own }
+            }
+            Ask::Append(after, message)
+                if after == own && self.max_message.is_none_or(|max| message.len() <= max) =>
+            {
+                self.last += 1;
+                messages.push(Posted { position: self.last, site, message });
+                Told::Appended(self.last)
+            }
+            Ask::Append(..) | Ask::Trim(_) => Told::Failed,
+            Ask::Read(after) => {
+                posted = next(after).into_iter().collect();
+                Told::Read(&posted)
+            }
+            Ask::Load | Ask::LoadMore => {
+                if ask == Ask::Load {
+                    node.parts = self.snapshot.clone().unwrap_or_default().into();
+                }
+                part = node.parts.pop_front();
+                Told::Part(part.as_deref())
+            }
+            Ask::Save(step) => {
+                match step {
+                    CopyStep::Begin => node.parts.clear(),
+                    CopyStep::Part(part) => node.parts.push_back(part),
+                    CopyStep::End(_) => self.snapshot = Some(node.parts.drain(..).collect()),
+                }
+                Told::Saved
+            }
+        };
+        if matches!(told, Told::Failed) {
+            self.fail(at)
+        } else {
+            self.step(at, Input::Journal(told))
+        }
+        true
+    }
+
+    fn write_snapshot(&mut self, at: usize) {
+        self.nodes[at].site.journal.as_mut().unwrap().must_save = true;
+        self.run(1);
+    }
+
+    fn has(&self, at: usize, key: &str) -> bool {
+        !self.nodes[at].site.is_loading() && self.nodes[at].site.store.has(key.as_bytes())
+    }
+}
+
+#[test]
+fn a_new_site_waits_until_a_snapshot_covers_removed_messages() {
+    for (has_snapshot, is_prefix) in [(false, true), (true, true), (false, false), (true, false)] {
+        let mut world = World::with(&["paris"]);
+        if has_snapshot {
+            world.write_snapshot(0);
+        }
+        world.call(0, "SET k v");
+        world.run(1);
+        let removed = world.last;
+        world.messages.retain(|posted| posted.position != removed && !is_prefix);
+        let tokyo = world.add("tokyo");
+        world.run(10);
+        assert!(world.nodes[tokyo].site.is_loading(), "{has_snapshot} {is_prefix}");
+        assert!(world.nodes[tokyo].told.contains("has lost messages"));
+        world.step(0, Input::Journal(Told::Removed(removed)));
+        world.run(5);
+        assert!(world.has(tokyo, "k"), "{has_snapshot} {is_prefix}");
+        assert!(world.nodes.iter().all(|node| node.told == crate::IN_SYNC));
+    }
+}
+
+#[test]
+fn a_site_that_has_missed_the_messages_writes_no_snapshot_while_their_author_is_a_member() {
+    let mut world = World::with(&["paris", "tokyo"]);
+    world.stop(0);
+    world.call(1, "SET k v");
+    world.run(1);
+    world.stop(1);
+    world.messages.clear();
+    world.nodes[0].is_down = false;
+    world.run(10);
+    assert!(world.snapshot.is_none() && world.nodes[0].site.has_journal_gap());
+    assert_eq!(world.nodes[0].site.forget("tokyo"), Ok(true));
+    world.run(1);
+    assert!(!world.nodes[0].site.has_journal_gap());
+}
+
+/// Lets paris append the first part of a large value, and tokyo read it.
+fn after_first_part() -> World {
+    let mut world = World::with(&["paris", "tokyo"]);
+    world.call(0, &format!("SET k {}", "x".repeat(1 << 20)));
+    world.tick();
+    while world.nodes[1].site.journal.as_ref().unwrap().parts.is_empty() {
+        assert!(world.answer(1) || world.answer(0));
+    }
+    world
+}
+
+#[test]
+fn a_session_can_end_between_the_parts_of_a_content() {
+    let mut world = after_first_part();
+    let life = |world: &World| world.nodes[1].site.journal.as_ref().unwrap().life;
+    let before = life(&world);
+    world.fail(1);
+    world.run(1);
+    assert!(world.has(1, "k"));
+    assert_eq!(life(&world), before + 1, "the log was read again");
+}
+
+#[test]
+fn an_unfinished_content_does_not_prevent_snapshots_for_good() {
+    let mut world = after_first_part();
+    world.stop(0);
+    world.write_snapshot(1);
+    assert!(world.snapshot.is_none());
+    world.run(60);
+    assert!(world.snapshot.is_some());
+}
+
+#[test]
+fn messages_shrink_until_a_slow_connection_carries_them() {
+    let mut world = World::with(&["paris", "tokyo"]);
+    world.max_message = Some(300_000);
+    world.call(0, &format!("SET k {}", "x".repeat(400_000)));
+    world.run(2);
+    assert!(world.has(1, "k"));
+}
+
+#[test]
+fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
+    // Tokyo reads the log without a link, is down, or reads it while paris cannot.
+    for (down, is_kept) in [(None, true), (Some(1), false), (Some(0), true)] {
+        let mut world = World::with(&["paris", "tokyo"]);
+        if down.is_some() {
+            world.stop(1);
+        }
+        world.run(15);
+        world.call(0, "SET k v EX 5");
+        world.run(1);
+        if down == Some(0) {
+            world.stop(0);
+            world.nodes[1].is_down = false;
+        }
+        for _ in 0..30 {
+            world.run(1);
+            world.step(0, Input::Tick);
+        }
+        assert_eq!(world.nodes[0].site.store.expiring() > 0, is_kept, "{down:?}");
+    }
+}
