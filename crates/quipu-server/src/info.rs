@@ -235,7 +235,7 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
     let (end, now) = (server.log.end(), server.site.store.now());
     match &server.following {
         None if server.site.only_reads() => {
-            let ((host, port), is_up) = (&server.upstream, server.site.known_to_journal().is_some());
+            let ((host, port), is_up) = (&server.upstream, server.shared_log_problem().is_none());
             let link = if is_up { "up" } else { "down" };
             write!(text, "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n")?;
             write!(text, "master_link_status:{link}\r\nslave_read_only:1\r\n")?;
@@ -257,8 +257,11 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
     write!(text, "format_kept_for:{}\r\n", outdated.join(","))?;
     server.write_homes(text)?;
     server.write_clock_info(text)?;
-    if let Some((is_up, lag)) = server.shared_log() {
+    if let Some((is_up, lag)) = server.shared_logs() {
         write!(text, "shared_log:link={},lag_bytes={lag}\r\n", if is_up { "up" } else { "down" })?;
+    }
+    if let Some(problem) = server.shared_log_problem() {
+        write!(text, "shared_log_problem:{problem}\r\n")?;
     }
     for (index, (name, peer)) in server.site.peers().enumerate() {
         let state = if peer.is_linked() { "up" } else { "down" };

@@ -131,7 +131,7 @@ fn links(server: &mut Server, text: &mut String) {
     for Member { site, lag, .. } in &members {
         let _ = writeln!(text, "quipu_peer_lag_bytes{{site=\"{site}\"}} {lag}");
     }
-    if let Some((is_up, lag)) = server.shared_log() {
+    if let Some((is_up, lag)) = server.shared_logs() {
         head(text, "quipu_shared_log_up", "gauge", "1 if the shared log is reachable");
         let _ = writeln!(text, "quipu_shared_log_up {}", u8::from(is_up));
         head(text, "quipu_shared_log_lag_bytes", "gauge", "Bytes not yet appended to the shared log");

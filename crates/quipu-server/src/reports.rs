@@ -88,6 +88,11 @@ impl Reports {
         self.latest.get(place).is_some_and(|latest| latest == state)
     }
 
+    /// Returns the latest state of the link to this site.
+    pub(crate) fn latest(&self, place: &str) -> Option<&str> {
+        self.latest.get(place).map(String::as_str)
+    }
+
     /// Forgets the latest state, so that it is reported if it returns.
     pub(crate) fn forget(&mut self, place: &str) {
         self.latest.remove(place);

@@ -46,6 +46,9 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     let refused = |reason| StartError::Data { path: folder.clone(), error: std::io::Error::other(reason) };
     notes.extend(content.store.check_starts().map_err(refused)?);
     content.store.set_time(clock::wall());
+    if config.ranges.is_some() {
+        content.store.set_range();
+    }
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);
     let is_new = content.store.version() == VersionVector::default();

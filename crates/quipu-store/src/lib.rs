@@ -112,4 +112,4 @@ pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub use remains::Remains;
 pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
-pub use store::{Forced, Home, Order, Policy, Receipt, Stale, Store};
+pub use store::{Forced, Home, Order, Policy, Receipt, Revisions, Stale, Store};

@@ -14,6 +14,7 @@ mod replay;
 mod save;
 mod scores;
 mod sets;
+mod shared;
 mod starts;
 mod stock;
 mod streams;
@@ -46,6 +47,7 @@ pub(crate) use flush::Recent;
 pub(crate) use homes::{Decisions, REMOVALS};
 pub use homes::{Forced, Home};
 pub(crate) use replay::real_deadline;
+pub use shared::Revisions;
 use sums::borrowed;
 pub use watched::Stale;
 pub(crate) use watched::{Watched, note_watched};
@@ -91,6 +93,8 @@ pub struct Store {
     /// The frames that a flush of another site may need.
     pub(crate) recent: Recent,
     may_flush: bool,
+    /// True if the store has one range of the keys.
+    is_range: bool,
     flushes: u64,
     pub(crate) scripts: Scripts,
     pub(crate) decisions: Decisions,
@@ -145,6 +149,7 @@ impl Store {
             missing: BTreeSet::new(),
             recent: Recent::default(),
             may_flush: true,
+            is_range: false,
             flushes: 0,
             scripts: Scripts::default(),
             decisions: Decisions::default(),

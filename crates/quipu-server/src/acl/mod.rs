@@ -19,7 +19,6 @@ use quipu_store::{Gauges, RESERVED, Replies, Reply, lean};
 use crate::commands::Known;
 use crate::config::Config;
 use crate::ranges::{IN_SCRIPT, Range};
-use crate::reports::Level;
 use crate::server::{Client, Server};
 pub(crate) use log::Log;
 use selector::Call;
@@ -245,15 +244,10 @@ impl Server {
             return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
         }
         for (name, user) in users {
-            let field = [FIELD, name.as_bytes()].concat();
-            let mut replies = Replies::default();
-            match user {
-                Some(user) => {
-                    let rules = user.shown();
-                    self.site.store.execute(&[b"HSET", RESERVED, &field, rules.as_bytes()], &mut replies);
-                }
-                None => self.site.store.execute(&[b"HDEL", RESERVED, &field], &mut replies),
-            }
+            let rules = user.map(User::shown);
+            self.site
+                .store
+                .set_shared(&[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));
         }
         self.read_users();
         Ok(())
@@ -303,19 +297,6 @@ impl Server {
             let rules = Rules { users: Arc::clone(&users), range, is_on, gauges };
             shard.site.set_guard(Some(Arc::new(rules)));
         }
-    }
-
-    /// Gives the users of this server to a shard that it has just got.
-    pub(crate) fn copy_users(&mut self, range: u16) {
-        self.enter(self.first());
-        let users = self.stored_users();
-        if !users.is_empty() && self.enter(range) {
-            let users: Vec<_> = users.iter().map(|(name, user)| (&**name, Some(user))).collect();
-            if let Err(problem) = self.store_users(&users) {
-                self.reports.tell(Level::Warning, format!("users cannot be stored: {problem}"));
-            }
-        }
-        self.set_guards();
     }
 
     fn stored_users(&mut self) -> BTreeMap<String, User> {

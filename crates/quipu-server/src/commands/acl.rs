@@ -147,12 +147,12 @@ pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]
         return session.out.error("ERR The 'default' user cannot be removed");
     }
     let users = Arc::clone(&server.acl.users);
-    let found: Vec<_> =
-        names.iter().filter(|name| users.get(name).is_some()).map(|name| (&**name, None)).collect();
-    match server.store_users(&found) {
+    let found = names.iter().filter(|name| users.get(name).is_some()).count();
+    // Another range can still have a user that is unknown here.
+    match server.store_users(&names.iter().map(|name| (&**name, None)).collect::<Vec<_>>()) {
         Ok(()) => {
             session.note_write(server);
-            session.out.integer(count(found.len()));
+            session.out.integer(count(found));
             if server.acl.users.get(&session.client.user.borrow()).is_none() {
                 session.after = After::Close;
             }

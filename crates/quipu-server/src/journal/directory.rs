@@ -4,33 +4,38 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use tokio::time::{interval, timeout};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::Session;
+use super::error::{Error, failed};
 use super::tunnel::HURRY;
+use crate::ranges::Ranges;
+use crate::server::Server;
 use crate::shard::Handle;
 
 /// Interval at which a server says that it is there.
 const EVERY: Duration = Duration::from_millis(500);
 
-/// Tells the others what this server holds, and hears the same of them, until the session ends. Of several shards, the first does it.
-pub(super) async fn exchange(server: Rc<Handle>, session: Rc<Session>) {
-    let (client, Some(subject)) = (&session.engine.client, &session.engine.directory) else { return };
-    let Ok(mut notices) = client.subscribe(subject.clone()).await else { return };
-    if let Some(ranges) = &mut server.borrow_mut().ranges {
-        ranges.refresh();
-    }
+const FAILED: &str = "cannot reach the other servers";
+
+/// Tells the others what this server holds, and hears the same of them. Of several shards, the first does it. The others step in
+/// while its notices do not arrive.
+pub(super) async fn exchange(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+    let (client, Some(subject)) = (&session.engine.client, &session.engine.directory) else { return Ok(()) };
+    let mut notices = client.subscribe(subject.clone()).await.map_err(failed(FAILED))?;
     let mut ticks = interval(EVERY);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let is_due =
+        |server: &Server| server.is_first() || server.ranges.as_ref().is_some_and(Ranges::is_unheard);
     loop {
         tokio::select! {
-            _ = ticks.tick() => if server.borrow().is_first() {
-                tell(&server, &session).await;
+            _ = ticks.tick() => if is_due(&server.borrow()) {
+                tell(&server, &session).await?;
             },
             notice = notices.next() => {
-                let Some(notice) = notice else { return };
+                let Some(notice) = notice else { return Ok(()) };
                 hear(&server, &notice.payload);
             }
-            () = session.ended() => return,
         }
     }
 }
@@ -46,7 +51,7 @@ fn hear(server: &Handle, notice: &[u8]) {
 }
 
 /// Tells the others what this server holds. A shard without its content does not count yet.
-async fn tell(server: &Handle, session: &Session) {
+async fn tell(server: &Handle, session: &Session) -> Result<(), Error> {
     let notice = {
         let mut server = server.borrow_mut();
         let whole = server.shards().filter(|shard| shard.is_current).map(|shard| shard.range).collect();
@@ -54,15 +59,20 @@ async fn tell(server: &Handle, session: &Session) {
         server.ranges.as_mut().map(|ranges| ranges.notice(whole, held))
     };
     if let (Some(notice), Some(subject)) = (notice, &session.engine.directory) {
-        let _ = session.engine.client.publish(subject.clone(), notice.into()).await;
+        session.engine.client.publish(subject.clone(), notice.into()).await.map_err(failed(FAILED))?;
     }
+    Ok(())
 }
 
 /// Tells the others at once what this server holds.
 pub(crate) async fn tell_holders(server: &Handle) {
     let session = server.borrow().session.upgrade();
     if let Some(session) = session {
-        tell(server, &session).await;
-        let _ = timeout(HURRY, session.engine.client.flush()).await;
+        let told = async {
+            tell(server, &session).await?;
+            session.engine.client.flush().await.map_err(failed(FAILED))
+        };
+        // Otherwise the next notice tells them, or the silence of this server.
+        let _ = timeout(HURRY, told).await;
     }
 }

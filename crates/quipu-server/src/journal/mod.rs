@@ -2,10 +2,16 @@
 //!
 //! The site's machine says what to append and to read. This module carries it out, one session after the other: when a connection
 //! ends or a request fails, the machine begins a new one. `nats.rs` has the requests, and `tunnel.rs` the links for everything that
-//! is not a frame. `directory.rs`: the servers over which the keys are spread.
+//! is not a frame. `directory.rs`: the servers over which the keys are spread. `consumer.rs` reads the log, and `bucket.rs` has the
+//! snapshot. `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
 
+mod bucket;
+mod consumer;
 mod directory;
+mod error;
 mod nats;
+mod retention;
+mod traffic;
 mod tunnel;
 
 use std::cell::{Cell, RefCell};
@@ -15,7 +21,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_nats::Subject;
-use quipu_site::{Ask, Input, Log, ON_JOURNAL, Told};
+use quipu_site::{Ask, IN_SYNC, Input, Log, ON_JOURNAL, Told};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
@@ -23,13 +29,20 @@ use crate::clock::instant;
 use crate::config::Fsync;
 use crate::link::{POSTS, wait_for_script};
 use crate::server::Server;
-use crate::shard::Handle;
-use crate::tasks::spawn;
+use crate::shard::{Handle, Shard};
+use crate::tasks::{Boxed, spawn};
 use crate::transfer::SILENCE;
-use nats::{Engine, Error};
+use error::{Error, Kind};
+use nats::Engine;
 
 pub(crate) use directory::tell_holders;
 pub(crate) use tunnel::{dial, leave};
+
+/// Interval at which a session checks the connection, and the settings of the streams.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The name under which the state of the log is reported.
+const PLACE: &str = "log";
 
 /// The log that all sites share.
 #[derive(Clone, Debug, Default)]
@@ -51,8 +64,8 @@ pub(crate) struct Session {
     posts: mpsc::Sender<Vec<u8>>,
     since: Instant,
     is_over: Cell<bool>,
-    /// True if another process has appended as this site.
-    has_twin: Cell<bool>,
+    /// True if the next session would probably fail in the same way.
+    backs_off: Cell<bool>,
     /// Wakes the tasks of a session that is over.
     end: Notify,
 }
@@ -94,14 +107,13 @@ pub(crate) async fn serve(server: Rc<Handle>) {
         if ask == Ask::Begin {
             if let Some(session) = session.take() {
                 session.finish();
-                if session.has_twin.get() {
-                    // Otherwise the two would interrupt each other all the time.
+                if session.backs_off.get() {
                     sleep(SILENCE).await;
                 }
             }
             session = begin(&server, &log).await;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over.get()) {
-            spawn(carry_out(Rc::clone(&server), Rc::clone(session), ask));
+            session.spawn(&server, carry_out(Rc::clone(&server), Rc::clone(session), ask));
         }
     }
 }
@@ -124,10 +136,11 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
     let result = async {
         let engine = Engine::connect(log, site, range).await?;
         let state = engine.state().await?;
-        Ok::<_, Error>((engine, state))
+        let removed = engine.removed().await?;
+        Ok::<_, Error>((engine, state, removed))
     };
     match result.await {
-        Ok((engine, (first, last, own))) => {
+        Ok((engine, (first, last, own), removed)) => {
             let (posts, waiting) = mpsc::channel(POSTS);
             let session = Rc::new(Session {
                 engine,
@@ -135,53 +148,53 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
                 posts,
                 since: instant(),
                 is_over: Cell::new(false),
-                has_twin: Cell::new(false),
+                backs_off: Cell::new(false),
                 end: Notify::new(),
             });
             server.borrow_mut().session = Rc::downgrade(&session);
-            spawn(watch(Rc::clone(server), Rc::clone(&session)));
+            session.spawn(server, watch(Rc::clone(server), Rc::clone(&session)));
             if log.only_reads {
-                spawn(tunnel::hear_all(Rc::clone(server), Rc::clone(&session)));
+                session.spawn(server, tunnel::hear_all(Rc::clone(server), Rc::clone(&session)));
             } else {
-                spawn(tunnel::accept_all(Rc::clone(server), Rc::clone(&session)));
-                spawn(tunnel::publish_all(Rc::clone(&session), waiting));
-                spawn(directory::exchange(Rc::clone(server), Rc::clone(&session)));
+                session.spawn(server, tunnel::accept_all(Rc::clone(server), Rc::clone(&session)));
+                session.spawn(server, tunnel::publish_all(Rc::clone(&session), waiting));
+                session.spawn(server, directory::exchange(Rc::clone(server), Rc::clone(&session)));
             }
             tell(server, Told::Began { first, last, own }).await;
+            tell(server, Told::Removed(removed)).await;
             Some(session)
         }
         Err(error) => {
-            server.borrow_mut().reports.state("log", &error.to_string());
+            server.borrow_mut().reports.state(PLACE, &error.to_string());
             tell(server, Told::Failed).await;
             None
         }
     }
 }
 
-/// Ends the session when the connection is lost.
-async fn watch(server: Rc<Handle>, session: Rc<Session>) {
+/// Fails when the connection is lost or silent, or a stream could lose messages.
+async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+    let check = async {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let removed = session.engine.check().await?;
+            tell(&server, Told::Removed(removed)).await;
+        }
+    };
     tokio::select! {
-        error = session.engine.lost() => session.fail(&server, &error).await,
-        () = session.ended() => {}
+        error = session.engine.lost() => Err(error),
+        result = check => result,
     }
 }
 
-async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) {
-    let result = tokio::select! {
-        result = session.engine.carry_out(ask) => result,
-        () = session.ended() => return,
-    };
+async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) -> Result<(), Error> {
+    let answer = session.engine.carry_out(ask).await?;
     // The other sites would take what is only in memory for saved.
     while server.borrow().log.disk().has_problem() {
         sleep(Duration::from_millis(100)).await;
     }
-    if session.is_over.get() {
-        return;
-    }
-    match result {
-        Ok(answer) => tell(&server, answer.as_told()).await,
-        Err(error) => session.fail(&server, &error).await,
-    }
+    tell(&server, answer.as_told()).await;
+    Ok(())
 }
 
 /// Passes an answer to the site's machine. The store must not change before the end of a script.
@@ -190,13 +203,37 @@ async fn tell(server: &Rc<Handle>, told: Told<'_>) {
     server.borrow_mut().step(Input::Journal(told));
 }
 
+impl Shard {
+    /// Returns true if the shared log can be reached, and the number of bytes that it lacks of this site's log.
+    fn shared_log_state(&self) -> (bool, u64) {
+        let known = self.site.known_to_journal();
+        (known.is_some(), self.log.end().saturating_sub(known.unwrap_or(self.log.begin())))
+    }
+
+    fn follows_shared_log(&self) -> bool {
+        self.site.known_to_journal().is_some() && !self.site.has_journal_gap()
+    }
+}
+
 impl Server {
     /// Returns true if the log that all sites share can be reached, and the number of bytes that it lacks of this site's log.
     /// Returns `None` if the site uses none.
     pub(crate) fn shared_log(&self) -> Option<(bool, u64)> {
+        self.config.log.as_ref().map(|_| self.shared_log_state())
+    }
+
+    /// Does the same for all shards, for the operator. A log that has lost messages counts as down.
+    pub(crate) fn shared_logs(&self) -> Option<(bool, u64)> {
         self.config.log.as_ref()?;
-        let known = self.site.known_to_journal();
-        Some((known.is_some(), self.log.end().saturating_sub(known.unwrap_or(self.log.begin()))))
+        Some((self.shards().all(Shard::follows_shared_log), self.sum(|shard| shard.shared_log_state().1)))
+    }
+
+    /// Returns the reason for which a shard does not follow its shared log.
+    pub(crate) fn shared_log_problem(&self) -> Option<String> {
+        self.config.log.as_ref()?;
+        let shard = self.shards().find(|shard| !shard.follows_shared_log())?;
+        let reason = shard.reports.latest(PLACE).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
+        Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
     }
 
     /// Returns true if writes need the log that all sites share, and it cannot be reached.
@@ -225,6 +262,22 @@ impl Server {
 }
 
 impl Session {
+    /// Runs a task until the session is over. An error of the task ends the session.
+    fn spawn(self: &Rc<Self>, server: &Rc<Handle>, task: impl Future<Output = Result<(), Error>> + 'static) {
+        spawn(Rc::clone(self).run(Rc::clone(server), Box::pin(task)));
+    }
+
+    async fn run(self: Rc<Self>, server: Rc<Handle>, task: Boxed<'static, Result<(), Error>>) {
+        let result = tokio::select! {
+            biased;
+            () = self.ended() => return,
+            result = task => result,
+        };
+        if let Err(error) = result {
+            self.fail(&server, &error).await;
+        }
+    }
+
     /// Waits until the session is over.
     async fn ended(&self) {
         if !self.is_over.get() {
@@ -240,12 +293,18 @@ impl Session {
     async fn fail(&self, server: &Rc<Handle>, error: &Error) {
         if !self.is_over.get() {
             self.finish();
-            // If a working log fails, the next session finds the reason, or works. A process that was killed can still append while this
-            // session begins, so another one of the same name is only reported later.
+            // A process that was killed can still append while this session begins, so another one of the same name is only
+            // reported later.
             let has_worked = server.borrow().site.known_to_journal().is_some();
-            self.has_twin.set(has_worked && error.is_twin());
-            if has_worked == error.is_twin() {
-                server.borrow_mut().reports.state("log", &error.to_string());
+            let is_twin = has_worked && error.kind == Kind::Twin;
+            self.backs_off.set(is_twin || error.kind == Kind::Refused);
+            let is_news = match error.kind {
+                Kind::Transient => !has_worked,
+                Kind::Twin => is_twin,
+                Kind::Refused | Kind::Other => true,
+            };
+            if is_news {
+                server.borrow_mut().reports.state(PLACE, &error.to_string());
             }
             tell(server, Told::Failed).await;
         }

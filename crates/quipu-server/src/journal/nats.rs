@@ -1,82 +1,48 @@
 //! The requests to NATS JetStream.
 
 use std::cell::Cell;
-use std::fmt;
+use std::rc::Rc;
 use std::time::Duration;
 
-use async_nats::jetstream::consumer::{DeliverPolicy, pull};
-use async_nats::jetstream::context::PublishErrorKind;
-use async_nats::jetstream::object_store::{self, Object, ObjectStore};
 use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, Stream};
 use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
 use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
-use futures_util::{FutureExt, StreamExt};
+use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, CopyStep, Posted, Told};
-use tokio::io::{AsyncWriteExt, DuplexStream, duplex};
+use quipu_site::{Ask, Posted, Told};
 use tokio::sync::{Mutex, watch};
-use tokio::task::{JoinHandle, spawn_local};
 
-use super::SharedLog;
+use super::bucket::Bucket;
+use super::consumer::Consumer;
+use super::error::{Error, Kind, failed};
+use super::traffic::{MAX_WAIT, Traffic};
+use super::{SharedLog, retention};
 use crate::ranges::Range;
-use crate::transfer::{frame, receive_bytes};
 
 /// The name of a log without one.
 const NAME: &str = "quipu";
 
-/// The name of the copy in the object store.
-const COPY: &str = "0";
-
-/// Longest time that a request may take.
+/// Longest time that a request may take while a session begins.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Most messages that are passed on at a time.
-const MOST: usize = 256;
+/// Interval of the pings that close the socket of a session which has ended with unsent bytes.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+
+/// Most messages that wait to be written to the socket. Their senders also limit the bytes.
+const MAX_UNSENT: usize = 256;
 
 /// Longest message with its headers, in bytes.
-const LONGEST_MESSAGE: usize = 800_000;
+pub(super) const LONGEST_MESSAGE: usize = 800_000;
 
 /// The number of servers that keep a new log, if NATS has several.
 const REPLICAS: usize = 3;
-
-/// Longest part of a copy, in bytes.
-const LONGEST: usize = 1 << 30;
 
 /// Characters with a meaning in the subjects of NATS.
 const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add(b'%').add(b'$');
 
 /// The error if another process has appended as this site.
 const TWIN: &str = "two sites have the same name: give each its own with --site";
-
-/// An error, for the operator.
-#[derive(Debug)]
-pub(super) struct Error(String);
-
-impl Error {
-    /// Returns true if another process has appended as this site.
-    pub(super) fn is_twin(&self) -> bool {
-        self.0 == TWIN
-    }
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-/// Returns an error with its cause.
-fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> Error {
-    move |error| describe(what, &error)
-}
-
-fn describe(what: &str, error: &dyn std::error::Error) -> Error {
-    let text = error.to_string();
-    // Some texts have their cause, and some not.
-    let cause = error.source().map(ToString::to_string).filter(|cause| !text.contains(cause.as_str()));
-    Error(format!("{what}: {text}{}", cause.map_or(String::new(), |cause| format!(": {cause}"))))
-}
 
 /// An answer, with its content.
 pub(super) enum Answer {
@@ -109,29 +75,14 @@ pub(super) struct Engine {
     pub(super) directory: Option<String>,
     context: Context,
     stream: Stream<()>,
-    /// The number of servers that keep the stream. As many keep the copy.
-    replicas: usize,
+    bucket: Bucket,
+    pub(super) traffic: Rc<Traffic>,
     subject: String,
     /// The state of the connection.
     events: watch::Receiver<Option<String>>,
-    reading: Mutex<Option<(u64, pull::Ordered)>>,
-    loading: Mutex<Option<Object>>,
-    saving: Mutex<Option<Saving>>,
-    /// True once the place for copies exists.
-    has_bucket: Cell<bool>,
-}
-
-/// A copy that is being written.
-struct Saving {
-    writer: DuplexStream,
-    task: JoinHandle<Result<(), Error>>,
-}
-
-impl Drop for Saving {
-    /// An unfinished copy must not take the place of the previous one, as it would if only the writer ended.
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    reading: Mutex<Option<Consumer>>,
+    /// The number of messages that are missing after the first one, and the position of the last of them.
+    deleted: Cell<(u64, u64)>,
 }
 
 /// Returns the name of a log and the addresses of its servers.
@@ -170,7 +121,9 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
     if replicas <= 1 || can_replicate(version) {
         return Ok(());
     }
-    Err(Error(format!("a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}")))
+    Err(Error::new(format!(
+        "a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}"
+    )))
 }
 
 /// Creates the stream of a log, unless it is there. Returns the number of its replicas.
@@ -186,6 +139,7 @@ async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo)
         .get_or_create_stream(config)
         .await
         .map_err(failed("NATS has no stream for the shared log"))?;
+    retention::check(&found.cached_info().config)?;
     let replicas = found.cached_info().config.num_replicas;
     check_replicas(&about.version, replicas).map(|()| replicas)
 }
@@ -204,12 +158,57 @@ async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Ra
     let mut streams = context.stream_names();
     while let Some(Ok(stream)) = streams.next().await {
         if let Some(count) = count(&stream).filter(|count| range.is_none_or(|range| range.count != *count)) {
-            return Err(Error(format!(
+            return Err(Error::new(format!(
                 "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
             )));
         }
     }
     Ok(())
+}
+
+/// Opens a connection. `events` receives the reason if it ends.
+async fn open(
+    log: &SharedLog,
+    servers: &[String],
+    site: NodeName,
+    events: watch::Sender<Option<String>>,
+) -> Result<Client, Error> {
+    let mut options = ConnectOptions::new()
+        .name(format!("quipu {site}"))
+        .connection_timeout(PATIENCE)
+        .request_timeout(Some(PATIENCE))
+        .ping_interval(PING_INTERVAL)
+        // The next session has a connection of its own.
+        .max_reconnects(1)
+        .client_capacity(MAX_UNSENT)
+        .event_callback(move |event| {
+            if let Event::Disconnected | Event::Closed = event {
+                events.send_replace(Some("the connection was lost".to_owned()));
+            }
+            std::future::ready(())
+        });
+    if let Some(path) = &log.credentials {
+        let problem = format!("cannot use `{}`", path.display());
+        options = options
+            .credentials_file(path)
+            .await
+            .map_err(|error| Error::new(format!("{problem}: {error}")))?;
+    }
+    let servers: Vec<ServerAddr> =
+        servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
+    let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
+    if let Some((user, password)) = login {
+        let plain = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        options = options.user_and_password(plain(user), plain(password));
+    }
+    let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
+    let most = client.max_payload();
+    if most < LONGEST_MESSAGE {
+        return Err(Error::new(format!(
+            "NATS accepts only messages of {most} bytes: set max_payload to 1MB in its configuration"
+        )));
+    }
+    Ok(client)
 }
 
 impl Engine {
@@ -220,46 +219,24 @@ impl Engine {
         range: Option<Range>,
     ) -> Result<Self, Error> {
         let (tell, events) = watch::channel(None);
-        let mut options = ConnectOptions::new()
-            .name(format!("quipu {site}"))
-            .connection_timeout(PATIENCE)
-            .request_timeout(Some(PATIENCE))
-            .event_callback(move |event| {
-                if let Event::Disconnected | Event::Closed = event {
-                    tell.send_replace(Some("the connection was lost".to_owned()));
-                }
-                std::future::ready(())
-            });
-        if let Some(path) = &log.credentials {
-            let problem = format!("cannot use `{}`", path.display());
-            options =
-                options.credentials_file(path).await.map_err(|error| Error(format!("{problem}: {error}")))?;
-        }
         let (mut name, servers) = parts(&log.address);
         let family = name.clone();
         let directory = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
-        let servers: Vec<ServerAddr> =
-            servers.as_slice().to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
-        let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
-        if let Some((user, password)) = login {
-            let plain = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-            options = options.user_and_password(plain(user), plain(password));
-        }
-        let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
-        let most = client.max_payload();
-        if most < LONGEST_MESSAGE {
-            return Err(Error(format!(
-                "NATS accepts only messages of {most} bytes: set max_payload to 1MB in its configuration"
-            )));
-        }
-        let context = ContextBuilder::new().timeout(PATIENCE).ack_timeout(PATIENCE).build(client.clone());
+        let client = open(log, &servers, site, tell).await?;
+        let context =
+            |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
+        let (first, context) = (context(PATIENCE), context(MAX_WAIT));
+        let traffic = Rc::new(Traffic::new(client.statistics()));
         let stream = format!("{name}-0");
-        check_ranges(&context, &family, &stream, range).await?;
-        let replicas = create(&context, &name, &stream, &client.server_info()).await?;
+        check_ranges(&first, &family, &stream, range).await?;
+        let replicas = create(&first, &name, &stream, &client.server_info()).await?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
+        let author = (!log.only_reads).then_some(site.as_str());
+        let bucket = traffic.wait(Bucket::open((&context, &traffic), &name, replicas, author)).await?;
+        bucket.check().await?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
             client,
@@ -267,12 +244,11 @@ impl Engine {
             directory,
             context,
             stream,
-            replicas,
+            bucket,
+            traffic,
             events,
             reading: Mutex::default(),
-            loading: Mutex::default(),
-            saving: Mutex::default(),
-            has_bucket: Cell::new(false),
+            deleted: Cell::default(),
         })
     }
 
@@ -280,138 +256,92 @@ impl Engine {
     pub(super) async fn lost(&self) -> Error {
         let mut events = self.events.clone();
         let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());
-        Error(problem.unwrap_or_default())
+        Error::new(problem.unwrap_or_default()).of_kind(Kind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
     pub(super) async fn state(&self) -> Result<(u64, u64, u64), Error> {
-        let info = self.stream.get_info().await.map_err(failed("NATS"))?;
+        let info = self.info(false).await?;
         let own = self.own().await?;
         Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
     }
 
+    /// Fails if NATS is silent, or could lose messages. Returns the highest position that the stream no longer has.
+    pub(super) async fn check(&self) -> Result<u64, Error> {
+        self.bucket.check().await?;
+        self.removed().await
+    }
+
+    /// Does the same without the bucket.
+    pub(super) async fn removed(&self) -> Result<u64, Error> {
+        let state = self.info(false).await?.state;
+        let first = state.first_sequence.max(1);
+        let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
+        if missing != self.deleted.get().0 {
+            let deleted = self.info(true).await?.state.deleted;
+            self.deleted.set((missing, deleted.into_iter().flatten().max().unwrap_or(0)));
+        }
+        Ok(self.deleted.get().1.max(first - 1))
+    }
+
+    async fn info(&self, with_deleted: bool) -> Result<stream::Info, Error> {
+        let info = self.stream.info_builder().with_deleted(with_deleted).fetch();
+        let info = self.traffic.wait(async { info.await.map_err(failed("NATS")) }).await?.info;
+        retention::check(&info.config)?;
+        check_replicas(&self.client.server_info().version, info.config.num_replicas).map(|()| info)
+    }
+
     /// Returns the position of this site's last message, or 0.
     async fn own(&self) -> Result<u64, Error> {
-        match self.stream.get_last_raw_message_by_subject(&self.subject).await {
-            Ok(message) => Ok(message.sequence),
-            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(0),
-            Err(error) => Err(failed("NATS")(error)),
-        }
+        let own = async {
+            match self.stream.get_last_raw_message_by_subject(&self.subject).await {
+                Ok(message) => Ok(message.sequence),
+                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(0),
+                Err(error) => Err(failed("NATS")(error)),
+            }
+        };
+        self.traffic.wait(own).await
     }
 
     pub(super) async fn carry_out(&self, ask: Ask) -> Result<Answer, Error> {
         match ask {
             Ask::Append(after, message) => self.append(after, message).await.map(Answer::Appended),
             Ask::Read(after) => self.read(after).await.map(Answer::Read),
-            Ask::Begin | Ask::Load => self.load().await.map(Answer::Part),
-            Ask::LoadMore => self.load_more().await.map(Answer::Part),
-            Ask::Save(step) => self.save(step).await.map(|()| Answer::Saved),
+            Ask::Begin | Ask::Load => self.bucket.load().await.map(Answer::Part),
+            Ask::LoadMore => self.bucket.load_more().await.map(Answer::Part),
+            Ask::Save(step) => self.bucket.save(step).await.map(|()| Answer::Saved),
             Ask::Trim(before) => {
-                self.stream.purge().sequence(before).await.map_err(failed("cannot remove old messages"))?;
+                let purge = self.stream.purge().sequence(before);
+                self.traffic
+                    .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
+                    .await?;
                 Ok(Answer::Trimmed)
             }
         }
     }
 
     async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, Error> {
+        let size = message.len();
         let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
-        let sent = self.context.send_publish(self.subject.clone(), message).await;
-        match sent.map_err(failed("cannot append"))?.await {
-            Ok(stored) => Ok(stored.sequence),
-            // If there is none, another site has removed it, because a copy covers it.
-            Err(error) if error.kind() == PublishErrorKind::WrongLastSequence && self.own().await? != 0 => {
-                Err(Error(TWIN.to_owned()))
+        match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
+            Some(position) => Ok(position),
+            None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(Kind::Twin)),
+            // Usually another site has removed it, because a copy covers it.
+            None => {
+                Err(Error::new("cannot append: the previous message was removed").of_kind(Kind::Transient))
             }
-            Err(error) => Err(failed("cannot append")(error)),
         }
     }
 
     async fn read(&self, after: u64) -> Result<Vec<Posted>, Error> {
         let mut reading = self.reading.lock().await;
-        if reading.as_ref().is_none_or(|(position, _)| *position != after) {
-            let deliver_policy = match after {
-                0 => DeliverPolicy::All,
-                after => DeliverPolicy::ByStartSequence { start_sequence: after + 1 },
-            };
-            let config = pull::OrderedConfig { deliver_policy, ..pull::OrderedConfig::default() };
-            let consumer = self.stream.create_consumer(config).await.map_err(failed("cannot read"))?;
-            *reading = Some((after, consumer.messages().await.map_err(failed("cannot read"))?));
-        }
-        let Some((position, messages)) = &mut *reading else { return Ok(Vec::new()) };
-        let mut posted = Vec::new();
-        let mut next = messages.next().await;
-        while let Some(message) = next {
-            let message = message.map_err(failed("cannot read"))?;
-            let info = message.info().map_err(|error| Error(format!("cannot read: {error}")))?;
-            *position = info.stream_sequence;
-            let site = message.subject.rsplit('.').next().unwrap_or_default();
-            let site = NodeName::new(&site_of(site));
-            posted.push(Posted { position: *position, site, message: message.payload.to_vec() });
-            // Messages that have arrived already are passed on together.
-            next = if posted.len() < MOST { messages.next().now_or_never().flatten() } else { None };
-        }
-        Ok(posted)
-    }
-
-    async fn bucket(&self) -> Result<ObjectStore, Error> {
-        if !self.has_bucket.get() && self.context.get_object_store(&self.name).await.is_err() {
-            let config = object_store::Config {
-                bucket: self.name.clone(),
-                num_replicas: self.replicas,
-                ..Default::default()
-            };
-            self.context
-                .create_object_store(config)
-                .await
-                .map_err(failed("NATS has no object store for snapshots"))?;
-        }
-        self.has_bucket.set(true);
-        self.context
-            .get_object_store(&self.name)
-            .await
-            .map_err(failed("NATS has no object store for snapshots"))
-    }
-
-    async fn load(&self) -> Result<Option<Vec<u8>>, Error> {
-        *self.loading.lock().await = match self.bucket().await?.get(COPY).await {
-            Ok(object) => Some(object),
-            Err(error) if error.kind() == object_store::GetErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed("cannot read the snapshot")(error)),
+        let consumer = if let Some(consumer) = reading.take().filter(|consumer| consumer.position == after) {
+            consumer
+        } else {
+            self.bucket.end_loading().await;
+            self.traffic.wait(Consumer::new(&self.context, &self.stream, after)).await?
         };
-        self.load_more().await
-    }
-
-    async fn load_more(&self) -> Result<Option<Vec<u8>>, Error> {
-        let mut loading = self.loading.lock().await;
-        let Some(object) = &mut *loading else { return Ok(None) };
-        receive_bytes(object, LONGEST).await.map(Some).map_err(failed("cannot read the snapshot"))
-    }
-
-    async fn save(&self, step: CopyStep) -> Result<(), Error> {
-        let mut saving = self.saving.lock().await;
-        match step {
-            CopyStep::Begin => {
-                drop(saving.take());
-                let (bucket, (writer, mut reader)) = (self.bucket().await?, duplex(256 << 10));
-                let task = spawn_local(async move {
-                    bucket.put(COPY, &mut reader).await.map(drop).map_err(failed("cannot write a snapshot"))
-                });
-                *saving = Some(Saving { writer, task });
-            }
-            CopyStep::Part(part) => {
-                if let Some(Saving { writer, .. }) = &mut *saving {
-                    let part = frame(Vec::new(), &part).map_err(failed("cannot write a snapshot"))?;
-                    writer.write_all(&part).await.map_err(failed("cannot write a snapshot"))?;
-                }
-            }
-            CopyStep::End(_) => {
-                if let Some(mut saving) = saving.take() {
-                    saving.writer.shutdown().await.map_err(failed("cannot write a snapshot"))?;
-                    (&mut saving.task).await.map_err(failed("cannot write a snapshot"))??;
-                }
-            }
-        }
-        Ok(())
+        reading.insert(consumer).read(&self.traffic).await
     }
 }
 

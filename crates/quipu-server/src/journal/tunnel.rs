@@ -13,16 +13,18 @@ use futures_util::StreamExt;
 use quipu_crdt::NodeName;
 use quipu_site::{Input, Message};
 use serde_bytes::Bytes;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
+use super::error::{Error, failed};
 use super::nats::token;
 use crate::link::{self, Way};
 use crate::server::Server;
 use crate::shard::Handle;
 use crate::tasks::spawn;
+use crate::transfer::patiently;
 
 /// Longest time for the last words of a site that stops.
 pub(super) const HURRY: Duration = Duration::from_millis(500);
@@ -30,24 +32,31 @@ pub(super) const HURRY: Duration = Duration::from_millis(500);
 /// Most bytes of one message.
 const MOST: usize = 64 << 10;
 
+/// Most received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
+const MAX_RECEIVED: usize = 32 << 20;
+
+const CANNOT_LINK: &str = "cannot accept links";
+
 /// Connects to a site. Returns its answer's stream of bytes.
 pub(crate) async fn dial(
     server: &Rc<Handle>,
     site: &str,
     hello: Vec<u8>,
-) -> io::Result<(ReadHalf<DuplexStream>, WriteHalf<DuplexStream>)> {
+) -> io::Result<(DuplexStream, DuplexStream)> {
     let session = server.borrow().session.upgrade();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client.clone();
     let here = Subject::from(client.new_inbox());
-    let messages = client.subscribe(here.clone()).await.map_err(io::Error::other)?;
+    let messages =
+        patiently(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
     let mut headers = async_nats::HeaderMap::new();
     headers.insert(REPLY_TO, here.as_str());
     let subject = format!("{}.dial.{}", session.engine.name, token(site));
-    let answer = client
-        .request_with_headers(subject, headers, hello.into())
-        .await
-        .map_err(|_| io::Error::other("the site is not connected to the shared log"))?;
+    let answer = async {
+        let answer = client.request_with_headers(subject, headers, hello.into()).await;
+        answer.map_err(|_| io::Error::other("the site is not connected to the shared log"))
+    };
+    let answer = patiently(answer).await?;
     let there = String::from_utf8_lossy(&answer.payload).into_owned();
     Ok(begin(session, messages, [here, there.into()]))
 }
@@ -58,7 +67,9 @@ impl Server {
         let Some(session) = self.session.upgrade() else { return };
         let subject = format!("{}.dial.{}", session.engine.name, token(site.as_str()));
         // A lost question is repeated.
-        spawn(async move { _ = session.engine.client.publish(subject, question.into()).await });
+        spawn(
+            async move { _ = timeout(HURRY, session.engine.client.publish(subject, question.into())).await },
+        );
     }
 
     /// Publishes a message of a client at all servers that only read the log.
@@ -76,23 +87,28 @@ impl Server {
 }
 
 /// Sends published messages to the servers that only read.
-pub(super) async fn publish_all(session: Rc<Session>, mut posts: mpsc::Receiver<Vec<u8>>) {
+pub(super) async fn publish_all(
+    session: Rc<Session>,
+    mut posts: mpsc::Receiver<Vec<u8>>,
+) -> Result<(), Error> {
     let subject = Subject::from(format!("{}.published", session.engine.name));
     while let Some(message) = or_end(&session, posts.recv()).await {
         // One that is longer than NATS allows is lost.
         let _ = session.engine.client.publish(subject.clone(), message.into()).await;
     }
+    Ok(())
 }
 
 /// Delivers the published messages of other sites at a server that only reads.
-pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>) {
+pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
     let subject = format!("{}.published", session.engine.name);
-    let Ok(mut messages) = session.engine.client.subscribe(subject).await else { return };
+    let mut messages = session.engine.client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
     while let Some(message) = or_end(&session, messages.next()).await {
         if let Some(Message::Published { .. }) = Message::decode(&message.payload) {
             receive(&server, &message.payload).await;
         }
     }
+    Ok(())
 }
 
 /// Returns what comes next, or `None` if the session ends before.
@@ -113,25 +129,26 @@ async fn receive(server: &Rc<Handle>, message: &[u8]) {
 const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
-pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) {
+pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
     let client = session.engine.client.clone();
     let me = server.borrow().site.name();
     let subject = format!("{}.dial.{}", session.engine.name, token(me.as_str()));
-    let Ok(mut calls) = client.subscribe(subject).await else { return };
-    while let Some(call) = or_end(&session, calls.next()).await {
+    let mut calls = client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
+    while let Some(call) = calls.next().await {
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
         let (Some(there), Some(reply)) = (there, call.reply) else {
             // A server that only reads lacks a value. It gets that through the log.
-            if let Some(Message::Lacks(_)) = Message::decode(&call.payload) {
-                receive(&server, &call.payload).await;
+            // It asks again if a script is running.
+            if matches!(Message::decode(&call.payload), Some(Message::Lacks(_)))
+                && !server.borrow().has_script()
+            {
+                server.borrow_mut().step(Input::Received(NodeName::new(""), &call.payload));
             }
             continue;
         };
         let here = Subject::from(client.new_inbox());
-        let Ok(messages) = client.subscribe(here.clone()).await else { return };
-        if client.publish(reply, here.to_string().into()).await.is_err() {
-            return;
-        }
+        let messages = client.subscribe(here.clone()).await.map_err(failed(CANNOT_LINK))?;
+        client.publish(reply, here.to_string().into()).await.map_err(failed(CANNOT_LINK))?;
         let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
         let (server, hello) = (Rc::clone(&server), call.payload.to_vec());
         spawn(async move {
@@ -139,16 +156,21 @@ pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) {
             let _ = link::accept(server, reader, writer, Way::Log, hello).await;
         });
     }
+    Ok(())
 }
 
 /// Ends all links, so that the other sites notice at once that this one stops.
 pub(crate) async fn leave(server: &Handle) {
     let Some(session) = server.borrow().session.upgrade() else { return };
     let links = session.links.take();
-    for there in links {
-        let _ = session.engine.client.publish(there, Vec::new().into()).await;
-    }
-    let _ = timeout(HURRY, session.engine.client.flush()).await;
+    let farewell = async {
+        for there in links {
+            session.engine.client.publish(there, Vec::new().into()).await.ok()?;
+        }
+        session.engine.client.flush().await.ok()
+    };
+    // Otherwise silence ends the links.
+    let _ = timeout(HURRY, farewell).await;
     session.finish();
 }
 
@@ -157,10 +179,9 @@ fn begin(
     session: Rc<Session>,
     messages: Subscriber,
     [here, there]: [Subject; 2],
-) -> (ReadHalf<DuplexStream>, WriteHalf<DuplexStream>) {
+) -> (DuplexStream, DuplexStream) {
     session.links.borrow_mut().push(there.clone());
-    let (near, far) = duplex(4 * MOST);
-    let (reader, writer) = split(far);
+    let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MOST));
     spawn(async move {
         let client = session.engine.client.clone();
         tokio::select! {
@@ -169,23 +190,20 @@ fn begin(
             () = session.ended() => {}
         }
         // An empty message ends the link. If it is lost, silence does.
-        let _ = client.publish(there.clone(), Vec::new().into()).await;
+        let _ = timeout(HURRY, client.publish(there.clone(), Vec::new().into())).await;
         session.links.borrow_mut().retain(|other| *other != there);
     });
-    split(near)
+    (incoming, outgoing)
 }
 
-async fn send_all(
-    client: &Client,
-    mut reader: ReadHalf<DuplexStream>,
-    [here, there]: [&Subject; 2],
-) -> io::Result<()> {
+async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Subject; 2]) -> io::Result<()> {
+    let mut buffer = vec![0; MOST];
     for number in 0_u32.. {
-        let mut message = Vec::with_capacity(MOST);
-        message.extend_from_slice(&number.to_le_bytes());
-        if (&mut reader).take(MOST as u64).read_buf(&mut message).await? == 0 {
+        let length = reader.read(&mut buffer).await?;
+        if length == 0 {
             break;
         }
+        let message = [&number.to_le_bytes(), &buffer[..length]].concat();
         let sent = client.publish_with_reply(there.clone(), here.clone(), message.into()).await;
         sent.map_err(io::Error::other)?;
     }
@@ -193,11 +211,13 @@ async fn send_all(
 }
 
 /// Receives bytes until a message is missing. One without content says that nobody listens at the other end any more.
-async fn receive_all(mut messages: Subscriber, mut writer: WriteHalf<DuplexStream>) -> io::Result<()> {
+async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::Result<()> {
     for number in 0_u32.. {
         let Some(message) = messages.next().await else { break };
         match message.payload.split_first_chunk() {
-            Some((head, bytes)) if u32::from_le_bytes(*head) == number => writer.write_all(bytes).await?,
+            Some((head, bytes)) if u32::from_le_bytes(*head) == number => {
+                timeout(HURRY, writer.write_all(bytes)).await??
+            }
             _ => break,
         }
     }

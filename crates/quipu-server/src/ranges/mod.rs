@@ -5,7 +5,7 @@
 //!
 //! - `slots.rs`: the slot of a key. `map.rs`: the servers that hold each range. `relay.rs`: published messages for clients at other servers.
 //! - `route.rs`: the shard of a command. `everywhere.rs`: commands that concern all shards. `moves.rs`: taking ranges, and giving them up.
-//!   `held.rs`: the result of that, for the next start.
+//!   `held.rs`: the result of that, for the next start. `shared.rs`: the users and functions of all ranges.
 
 mod everywhere;
 mod held;
@@ -13,6 +13,7 @@ mod map;
 mod moves;
 mod relay;
 mod route;
+mod shared;
 mod slots;
 
 use std::collections::BTreeSet;
@@ -53,6 +54,8 @@ pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Map,
+    /// The time at which this server last heard its own notice. Without that, the silence of others says nothing.
+    echo: u64,
     /// The ranges that this server should hold.
     pub(crate) wanted: BTreeSet<u16>,
     /// The ranges whose clients it sends to others.
@@ -62,6 +65,7 @@ pub(crate) struct Ranges {
     /// The tasks of each shard.
     pub(crate) tasks: SmallMap<u16, JoinHandle<()>>,
     relay: Relay,
+    merged: shared::Merged,
 }
 
 impl Ranges {
@@ -92,7 +96,18 @@ impl Ranges {
         }
         let (wanted, leaving) = (lean::collect(own), BTreeSet::new());
         let (tasks, relay) = (SmallMap::new(), Relay::default());
-        Self { count: holding.count, me, map, wanted, leaving, giving: None, tasks, relay }
+        Self {
+            count: holding.count,
+            me,
+            map,
+            echo: steady(),
+            wanted,
+            leaving,
+            giving: None,
+            tasks,
+            relay,
+            merged: Vec::new(),
+        }
     }
 
     /// Returns a range by its number.
@@ -101,8 +116,15 @@ impl Ranges {
     }
 
     /// Takes all known servers for alive, after a time in which none could be heard.
-    pub(crate) fn refresh(&mut self) {
-        self.map.refresh(steady());
+    fn refresh(&mut self) {
+        if self.is_unheard() {
+            self.map.refresh(steady());
+        }
+    }
+
+    /// Returns true if the notices of this server do not arrive.
+    pub(crate) fn is_unheard(&self) -> bool {
+        steady() >= self.echo + SILENCE / 3
     }
 
     /// Notes the ranges whose content this server has, and returns what it says about itself. Forgets the silent servers.
@@ -110,7 +132,7 @@ impl Ranges {
         ranges.retain(|range| !self.leaving.contains(range));
         (self.me.ranges, self.me.held) = (ranges, held);
         self.map.hear(self.me.clone(), true, None);
-        self.map.forget_silent(steady().saturating_sub(SILENCE));
+        self.map.forget_silent(self.echo.saturating_sub(SILENCE));
         // Texts and numbers can always be written.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
@@ -122,7 +144,10 @@ impl Ranges {
         if holder.count != self.count {
             return Some(holder.count);
         }
-        if holder.address() != self.me.address() {
+        if holder.address() == self.me.address() {
+            self.refresh();
+            self.echo = steady();
+        } else {
             let is_near = holder.host == self.me.host;
             self.map.hear(holder, is_near, Some(steady()));
         }

@@ -13,6 +13,7 @@ use crate::link::wait_for_script;
 use crate::reports::Level;
 use crate::server::Server;
 use crate::shard::Handle;
+use crate::tasks::spawn;
 use crate::{StartError, journal, start, stop};
 
 /// Interval at which the server looks for work, and whether something has ended.
@@ -93,8 +94,10 @@ pub(crate) async fn follow_wishes(server: Rc<Handle>) {
     if server.borrow().ranges.is_none() {
         return;
     }
+    spawn(merge_all(Rc::clone(&server)));
     loop {
         sleep(LOOK).await;
+        wait_for_script(&server).await;
         server.borrow_mut().forget_gone();
         let step = server.borrow().next_step();
         match step {
@@ -113,6 +116,14 @@ pub(crate) async fn follow_wishes(server: Rc<Handle>) {
     }
 }
 
+/// Keeps the users and functions of all shards the same, also during a move.
+async fn merge_all(server: Rc<Handle>) {
+    loop {
+        server.borrow_mut().merge_shared();
+        sleep(LOOK).await;
+    }
+}
+
 /// Begins to hold a range. Clients come once its content is there.
 async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
     let opened = {
@@ -122,6 +133,8 @@ async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
         opened.shard.site.store.set_policy(policy, samples);
         server.save_held(&[server.held(), vec![range]].concat())?;
         server.add(opened.shard);
+        // The new shard needs the rules for scripts.
+        server.read_users();
         opened.addresses
     };
     start::begin(server, range, opened);
@@ -132,8 +145,8 @@ async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
         }
         sleep(LOOK).await;
     }
-    // The users of all ranges are the same.
-    server.borrow_mut().copy_users(range);
+    wait_for_script(server).await;
+    server.borrow_mut().share_with(range);
     shard.borrow().reports.tell(Level::Notice, "this server has it now");
     Ok(())
 }
@@ -194,6 +207,8 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
             .reports
             .tell(Level::Warning, format!("the next start holds range {range} again: {error}"));
     }
-    // If the range returns, it comes from the others. A folder that is left over only takes space.
-    let _ = std::fs::remove_dir_all(folder);
+    // If the range returns, it comes from the others.
+    if let Err(error) = std::fs::remove_dir_all(&folder) {
+        server.reports.tell(Level::Warning, format!("cannot remove `{}`: {error}", folder.display()));
+    }
 }

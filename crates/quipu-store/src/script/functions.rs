@@ -231,7 +231,7 @@ impl Store {
     fn keep(&mut self, libraries: &[(String, Library)]) -> Result<(), Failure> {
         for (name, library) in libraries {
             let value = postcard::to_allocvec(library).map_err(|_| Failure::SYNTAX)?;
-            self.write_field(RESERVED, &[FIELD, name.as_bytes()].concat(), &value);
+            self.set_shared(&[FIELD, name.as_bytes()].concat(), Some(&value));
         }
         Ok(())
     }
@@ -260,7 +260,7 @@ impl Store {
         if !is_known {
             return Err(Failure::new("ERR Library not found"));
         }
-        self.clear_field(RESERVED, &[FIELD, name].concat());
+        self.set_shared(&[FIELD, name].concat(), None);
         out.status("OK");
         Ok(())
     }
@@ -276,7 +276,7 @@ impl Store {
 
     fn forget_libraries(&mut self) {
         for name in self.libraries().all.keys().cloned().collect::<Vec<_>>() {
-            self.clear_field(RESERVED, &[FIELD, name.as_bytes()].concat());
+            self.set_shared(&[FIELD, name.as_bytes()].concat(), None);
         }
     }
 

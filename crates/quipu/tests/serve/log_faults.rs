@@ -100,3 +100,75 @@ fn a_change_that_is_larger_than_a_message_travels_in_parts() {
     assert_eq!(client.reply(), "+OK");
     until_in_log(&nats, [paris], "STRLEN k", ":3000000");
 }
+
+fn until_info(site: &Site, text: &str) {
+    site.client().until("INFO replication", |info| info.contains(text));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_silent_connection_is_reported_and_replaced() {
+    let nats = Nats::start();
+    let proxy = Proxy::start();
+    proxy.lead_to(nats.port);
+    let paris = Site::start("paris", &nats.option());
+    paris.client().until("SET k old", |reply| reply == "+OK");
+    let option = Nats::option_at(proxy.port);
+    let sites = [Site::start("tokyo", &option), Site::start("reader", &format!("{option} --read-only"))];
+    until_all(&sites.each_ref(), "GET k", "\"old\"");
+    proxy.drop_answers();
+    assert_eq!(paris.client().call("SET k new"), "+OK");
+    for site in &sites {
+        until_info(site, "shared_log_problem:the shared log is down: no answer from NATS for 5 seconds");
+        until_info(site, "shared_log:link=down");
+        site.until_reported("link to log: no answer from NATS");
+    }
+    proxy.cut();
+    proxy.heal();
+    until_all(&sites.each_ref(), "GET k", "\"new\"");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
+    let nats = Nats::start();
+    let paris = Site::start("paris", &nats.option());
+    for key in ["a", "b", "c"] {
+        paris.client().until(&format!("SET {key} v"), |reply| reply == "+OK");
+        until_info(&paris, "shared_log:link=up,lag_bytes=0");
+    }
+    nats.configure("shop-0", "max_msgs", 1);
+    let tokyo = Site::start("tokyo", &nats.option());
+    for site in [&paris, &tokyo] {
+        until_info(site, "the stream shop-0 has max_msgs with discard old");
+    }
+    assert!(tokyo.client().call("GET a").starts_with("-LOADING"));
+    nats.configure("OBJ_shop", "max_age", 3_600_000_000_000);
+    nats.configure("shop-0", "max_msgs", -1);
+    until_info(&paris, "the stream OBJ_shop has max_age");
+    nats.configure("OBJ_shop", "max_age", 0);
+    assert_eq!(tokyo.client().until("EXISTS a b c", |reply| reply.starts_with(':')), ":3");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_snapshot_replaces_unfinished_and_damaged_ones() {
+    let nats = Nats::start();
+    let paris = Site::start("paris", &nats.option());
+    paris.client().until("SET k v", |reply| reply == "+OK");
+    until_info(&paris, "shared_log:link=up,lag_bytes=0");
+    nats.request("$O.shop.C.unfinished", "chunk");
+    // The loss of a message calls for a snapshot.
+    nats.request("$JS.API.STREAM.MSG.DELETE.shop-0", r#"{"seq":2}"#);
+    let only_other_than = |old: &str| {
+        wait_for("a new snapshot", || {
+            let mut all = nats.snapshots();
+            let is_done = paris.client().call("INFO replication").contains("shared_log:link=up,lag_bytes=0");
+            all.pop().filter(|new| all.is_empty() && new != old && is_done)
+        })
+    };
+    let first = only_other_than("$O.shop.C.unfinished");
+    nats.request("$JS.API.STREAM.PURGE.OBJ_shop", &format!(r#"{{"filter":"{first}","keep":1}}"#));
+    only_other_than(&first);
+    until_in_log(&nats, [paris], "GET k", "\"v\"");
+}

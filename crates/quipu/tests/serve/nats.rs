@@ -1,9 +1,13 @@
 //! A server of NATS, which keeps the log that sites share.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use crate::{Folder, free_ports, tool};
+use serde_json::Value;
+
+use crate::{Folder, PATIENCE, free_ports, tool};
 
 /// A running NATS server.
 pub(crate) struct Nats {
@@ -45,6 +49,36 @@ impl Nats {
     /// Returns the flag for a log at another port, such as that of a proxy.
     pub(crate) fn option_at(port: u16) -> String {
         format!("--log nats://ann:s3cret@127.0.0.1:{port}/shop")
+    }
+
+    /// Sends a request, and returns the reply.
+    pub(crate) fn request(&self, subject: &str, body: &str) -> Value {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
+        write!(stream, "{login}\r\nSUB reply 1\r\nPUB {subject} reply {}\r\n{body}\r\n", body.len()).unwrap();
+        let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.starts_with("MSG")));
+        let reply: Value = serde_json::from_str(&lines.next().unwrap()).unwrap();
+        assert!(reply["error"].is_null(), "{subject}: {reply}");
+        reply
+    }
+
+    /// Changes a setting of a stream.
+    pub(crate) fn configure(&self, stream: &str, setting: &str, value: i64) {
+        let mut config = self.request(&format!("$JS.API.STREAM.INFO.{stream}"), "")["config"].take();
+        config[setting] = value.into();
+        self.request(&format!("$JS.API.STREAM.UPDATE.{stream}"), &config.to_string());
+    }
+
+    /// Returns the subjects of the snapshots' chunks.
+    pub(crate) fn snapshots(&self) -> Vec<String> {
+        let info = self.request("$JS.API.STREAM.INFO.OBJ_shop", r#"{"subjects_filter":"$O.shop.C.>"}"#);
+        info["state"]["subjects"]
+            .as_object()
+            .into_iter()
+            .flat_map(|subjects| subjects.keys().cloned())
+            .collect()
     }
 
     /// Returns the folder with the messages of a stream.

@@ -362,3 +362,39 @@ fn a_server_is_replaced_without_losing_a_write() {
     });
     assert_eq!(call(ann.port, "QUIPU.STOCK TAKE {c}tickets 5"), ":0");
 }
+
+#[test]
+#[ignore = "needs nats-server"]
+fn older_users_and_functions_do_not_return_with_a_range() {
+    let nats = Nats::start();
+    let mut machines = [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+    let [ann, bob] = machines.each_ref().map(|machine| machine.port);
+    let load = |name: &str, value: u8| {
+        let code = format!("redis.register_function('{name}', function() return {value} end)");
+        format!("FUNCTION LOAD REPLACE \"#!lua name={name}\\n{code}\"")
+    };
+    for key in KEYS {
+        call(ann, &format!("SET {key} 1 NX"));
+    }
+    for port in [ann, bob] {
+        for command in
+            ["ACL SETUSER old on >pw", "ACL SETUSER eve on >first +@all", &load("gone", 1), &load("kept", 1)]
+        {
+            assert!(!call(port, command).starts_with('-'), "{command}");
+        }
+    }
+    for command in
+        ["ACL DELUSER old", "ACL SETUSER eve resetpass >second", "FUNCTION DELETE gone", &load("kept", 2)]
+    {
+        assert!(!call(bob, command).starts_with('-'), "{command}");
+    }
+    move_range(0, ann, bob).unwrap();
+    for _ in 0..2 {
+        assert_eq!(call(bob, "ACL USERS"), "*[\"default\" \"eve\"]");
+        assert!(call(bob, "AUTH eve first").starts_with("-WRONGPASS"));
+        assert_eq!(call(bob, "FCALL kept 1 bar"), ":2");
+        assert_eq!(call(bob, "FCALL gone 1 bar"), "-ERR Function not found");
+        machines[1].stop();
+        machines[1].restart();
+    }
+}
