@@ -9,6 +9,7 @@
 //! - `publishing.rs`: backpressure on publishers. `missed.rs`: dropped messages.
 
 mod chunks;
+mod feed;
 mod missed;
 mod publishing;
 mod queues;
@@ -46,14 +47,12 @@ use crate::tls::{Need, name_of};
 use crate::transfer::{SILENCE, frame, patiently, receive, send};
 use traffic::{Batch, read_all, write_all};
 
+pub(crate) use feed::Feed;
 pub(crate) use publishing::{Congestion, wait_for_room};
 pub(crate) use state::{EndedLink, Link, close_all};
 
 /// Longest message while the other end has not proved that it knows the secret, in bytes.
 const STRANGERS_LONGEST: usize = 16 << 10;
-
-/// Most published messages that may wait for a link.
-pub(crate) const POSTS: usize = 10_000;
 
 /// Least time between two small batches. Under load, fewer and larger messages cost less.
 const PACE: Duration = Duration::from_millis(2);

@@ -163,9 +163,6 @@ pub(crate) enum Block {
     Failed,
 }
 
-/// A published message on its way to another site: channel and payload.
-pub(crate) type Post = (Rc<[u8]>, Rc<[u8]>);
-
 impl Server {
     pub(crate) fn new(config: Config, port: u16, shard: Shard) -> Self {
         let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, &config, port));

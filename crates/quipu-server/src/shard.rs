@@ -45,6 +45,8 @@ pub(crate) struct Shard {
     pub(crate) asks: UnboundedSender<Ask>,
     pub(crate) asked: Option<UnboundedReceiver<Ask>>,
     pub(crate) session: Weak<Session>,
+    /// Published messages for read replicas.
+    pub(crate) readers: Rc<crate::link::Feed>,
     /// The buffer for effects of the site's machine.
     pub(crate) effects: Vec<Effect>,
     /// Problems of links, for the operator.
@@ -100,6 +102,7 @@ impl Shard {
             asks,
             asked: Some(asked),
             session: Weak::new(),
+            readers: Rc::default(),
             effects: Vec::new(),
             reports,
             home_watch: HomeWatch::default(),

@@ -121,9 +121,9 @@ impl Server {
     /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
     pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> i64 {
         let receivers = self.channels.publish(channel, payload);
-        if let Some(ranges) = &self.ranges {
+        if self.ranges.is_some() {
             // As in Redis Cluster, only receivers at this server count.
-            ranges.relay(channel, payload);
+            self.relay(channel, payload);
             return total(receivers, std::iter::empty());
         }
         if self.config.log.is_some() {

@@ -182,7 +182,7 @@ static COMMANDS: &[ServerCommand] = &[
     row("quipu.forget", 2, 0, "loading stale", sites::forget),
     row("quipu.members", 1, 0, "loading stale", sites::members),
     row("quipu.read-after", 3, 0, "loading stale", sites::read_after),
-    row("quipu.relay", 3, UNSEEN, "loading pubsub stale", pubsub::relay),
+    row("quipu.relay", -3, UNSEEN, "loading pubsub stale", pubsub::relay),
     row("quipu.replay", -2, 0, "admin denyoom noscript write", moving::replay),
     row("quipu.token", 1, 0, "loading stale", sites::token),
     row(

@@ -29,8 +29,16 @@ pub(super) fn publish(server: &mut Server, session: &mut Session, arguments: &[&
 }
 
 /// `QUIPU.RELAY channel message`: delivers a message that a client of another server of the cluster has published.
+/// With the option `DROPPED`, the message lists the channels on which that server has dropped some.
 pub(super) fn relay(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    session.out.integer(count(server.channels.publish(arguments[0], arguments[1])));
+    match arguments {
+        [channel, payload] => session.out.integer(count(server.channels.publish(channel, payload))),
+        [b"", dropped, b"DROPPED"] => {
+            server.disconnect_dropped(dropped);
+            session.out.integer(0);
+        }
+        _ => session.out.error(super::SYNTAX),
+    }
 }
 
 pub(super) fn channels(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {

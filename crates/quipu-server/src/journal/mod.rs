@@ -3,13 +3,15 @@
 //! The site's machine says what to append and to read. This module carries it out, one session after the other: when a connection
 //! ends or a request fails, the machine begins a new one. `nats.rs` has the requests, and `tunnel.rs` the links for everything that
 //! is not a frame. `directory.rs`: the servers over which the keys are spread. `consumer.rs` reads the log, and `bucket.rs` has the
-//! snapshot. `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
+//! snapshot. `readers.rs` has Pub/Sub for read replicas.
+//! `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
 
 mod bucket;
 mod consumer;
 mod directory;
 mod error;
 mod nats;
+mod readers;
 mod retention;
 mod traffic;
 mod tunnel;
@@ -22,12 +24,12 @@ use std::time::{Duration, Instant};
 
 use async_nats::Subject;
 use quipu_site::{Ask, IN_SYNC, Input, Log, ON_JOURNAL, Told};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::clock::instant;
 use crate::config::Fsync;
-use crate::link::{POSTS, wait_for_script};
+use crate::link::wait_for_script;
 use crate::server::Server;
 use crate::shard::{Handle, Shard};
 use crate::tasks::{Boxed, spawn};
@@ -60,8 +62,6 @@ pub(crate) struct Session {
     engine: Engine,
     /// The subjects of the other ends of links.
     links: RefCell<Vec<Subject>>,
-    /// Published messages for servers that only read.
-    posts: mpsc::Sender<Vec<u8>>,
     since: Instant,
     is_over: Cell<bool>,
     /// True if the next session would probably fail in the same way.
@@ -101,21 +101,29 @@ pub(crate) async fn serve(server: Rc<Handle>) {
         (server.config.log.clone(), server.asked.take())
     };
     let (Some(log), Some(mut asks)) = (log, asks) else { return };
-    let mut session: Option<Rc<Session>> = None;
+    let (mut session, mut was_down) = (None::<Rc<Session>>, false);
     spawn(offer_room(Rc::clone(&server)));
     while let Some(ask) = asks.recv().await {
         if ask == Ask::Begin {
             if let Some(session) = session.take() {
                 session.finish();
+                stall_readers(&server, false);
                 if session.backs_off.get() {
                     sleep(SILENCE).await;
                 }
             }
-            session = begin(&server, &log).await;
+            session = begin(&server, &log, was_down).await;
+            was_down = true;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over.get()) {
             session.spawn(&server, carry_out(Rc::clone(&server), Rc::clone(session), ask));
         }
     }
+}
+
+/// Stops holding publishers back for read replicas.
+fn stall_readers(server: &Handle, has_failed: bool) {
+    let feed = Rc::clone(&server.borrow().readers);
+    server.borrow_mut().interrupt_feed(&feed, has_failed);
 }
 
 /// Tells the machine after each commit that there can be frames to append.
@@ -128,7 +136,7 @@ async fn offer_room(server: Rc<Handle>) {
     }
 }
 
-async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
+async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<Rc<Session>> {
     let (site, range) = {
         let server = server.borrow();
         (server.site.name(), server.own_range())
@@ -141,11 +149,9 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
     };
     match result.await {
         Ok((engine, (first, last, own), removed)) => {
-            let (posts, waiting) = mpsc::channel(POSTS);
             let session = Rc::new(Session {
                 engine,
                 links: RefCell::default(),
-                posts,
                 since: instant(),
                 is_over: Cell::new(false),
                 backs_off: Cell::new(false),
@@ -154,10 +160,10 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
             server.borrow_mut().session = Rc::downgrade(&session);
             session.spawn(server, watch(Rc::clone(server), Rc::clone(&session)));
             if log.only_reads {
-                session.spawn(server, tunnel::hear_all(Rc::clone(server), Rc::clone(&session)));
+                session.spawn(server, readers::hear_all(Rc::clone(server), Rc::clone(&session), was_down));
             } else {
                 session.spawn(server, tunnel::accept_all(Rc::clone(server), Rc::clone(&session)));
-                session.spawn(server, tunnel::publish_all(Rc::clone(&session), waiting));
+                session.spawn(server, readers::publish_all(Rc::clone(server), Rc::clone(&session)));
                 session.spawn(server, directory::exchange(Rc::clone(server), Rc::clone(&session)));
             }
             tell(server, Told::Began { first, last, own }).await;
@@ -166,6 +172,7 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog) -> Option<Rc<Session>> {
         }
         Err(error) => {
             server.borrow_mut().reports.state(PLACE, &error.to_string());
+            stall_readers(server, true);
             tell(server, Told::Failed).await;
             None
         }
@@ -234,6 +241,13 @@ impl Server {
         let shard = self.shards().find(|shard| !shard.follows_shared_log())?;
         let reason = shard.reports.latest(PLACE).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
         Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
+    }
+
+    /// Returns an error reply if this is a read replica whose data can be of any age.
+    pub(crate) fn staleness(&self) -> Option<String> {
+        self.shared_log_problem()
+            .filter(|_| self.site.only_reads())
+            .map(|problem| format!("LOADING {problem}"))
     }
 
     /// Returns true if writes need the log that all sites share, and it cannot be reached.

@@ -182,7 +182,8 @@ async fn open(
         .max_reconnects(1)
         .client_capacity(MAX_UNSENT)
         .event_callback(move |event| {
-            if let Event::Disconnected | Event::Closed = event {
+            // The client drops the messages of a slow subscription.
+            if let Event::Disconnected | Event::Closed | Event::SlowConsumer(_) = event {
                 events.send_replace(Some("the connection was lost".to_owned()));
             }
             std::future::ready(())

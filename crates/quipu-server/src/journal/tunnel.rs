@@ -12,9 +12,7 @@ use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
 use quipu_crdt::NodeName;
 use quipu_site::{Input, Message};
-use serde_bytes::Bytes;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
@@ -33,7 +31,7 @@ pub(super) const HURRY: Duration = Duration::from_millis(500);
 const MOST: usize = 64 << 10;
 
 /// Most received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
-const MAX_RECEIVED: usize = 32 << 20;
+const MAX_RECEIVED: usize = 48 << 20;
 
 const CANNOT_LINK: &str = "cannot accept links";
 
@@ -71,58 +69,6 @@ impl Server {
             async move { _ = timeout(HURRY, session.engine.client.publish(subject, question.into())).await },
         );
     }
-
-    /// Publishes a message of a client at all servers that only read the log.
-    pub(crate) fn publish_to_readers(&self, channel: &[u8], payload: &[u8]) {
-        let (channel, payload) = (Bytes::new(channel), Bytes::new(payload));
-        self.send_to_readers(Message::Published { channel, payload }.encode());
-    }
-
-    /// Sends a message to all servers that only read the log. If too many wait, it is lost.
-    pub(crate) fn send_to_readers(&self, message: Vec<u8>) {
-        if let Some(session) = self.session.upgrade() {
-            let _ = session.posts.try_send(message);
-        }
-    }
-}
-
-/// Sends published messages to the servers that only read.
-pub(super) async fn publish_all(
-    session: Rc<Session>,
-    mut posts: mpsc::Receiver<Vec<u8>>,
-) -> Result<(), Error> {
-    let subject = Subject::from(format!("{}.published", session.engine.name));
-    while let Some(message) = or_end(&session, posts.recv()).await {
-        // One that is longer than NATS allows is lost.
-        let _ = session.engine.client.publish(subject.clone(), message.into()).await;
-    }
-    Ok(())
-}
-
-/// Delivers the published messages of other sites at a server that only reads.
-pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
-    let subject = format!("{}.published", session.engine.name);
-    let mut messages = session.engine.client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
-    while let Some(message) = or_end(&session, messages.next()).await {
-        if let Some(Message::Published { .. }) = Message::decode(&message.payload) {
-            receive(&server, &message.payload).await;
-        }
-    }
-    Ok(())
-}
-
-/// Returns what comes next, or `None` if the session ends before.
-async fn or_end<T>(session: &Session, next: impl Future<Output = Option<T>>) -> Option<T> {
-    tokio::select! {
-        next = next => next,
-        () = session.ended() => None,
-    }
-}
-
-/// Passes on a message that has come without a link.
-async fn receive(server: &Rc<Handle>, message: &[u8]) {
-    link::wait_for_script(server).await;
-    server.borrow_mut().step(Input::Received(NodeName::new(""), message));
 }
 
 /// The header with the subject for the bytes to the site that begins a link.

@@ -25,9 +25,9 @@ use crate::session::Session;
 use crate::shard::Handle;
 
 const BUSY: usize = 1 << 20;
-const FULL: usize = 8 << 20;
+pub(super) const FULL: usize = 8 << 20;
 const OVERLOADED: usize = 16 << 20;
-const MAX_QUEUE: usize = 64 << 20;
+pub(super) const MAX_QUEUE: usize = 64 << 20;
 
 /// The state of all queues of published messages.
 #[derive(Default)]
@@ -110,6 +110,17 @@ impl Server {
         }
     }
 
+    /// Disconnects the subscribers that have missed a message. The arguments are those of `Signal::Dropped`.
+    pub(super) fn disconnect_missed(&self, channels: Vec<(&Bytes, u64)>, unlisted: Option<u64>) {
+        let now = steady();
+        for (channel, age) in channels {
+            self.channels.disconnect(Some(channel), now.saturating_sub(age));
+        }
+        if let Some(age) = unlisted {
+            self.channels.disconnect(None, now.saturating_sub(age));
+        }
+    }
+
     /// Recomputes the congestion. Call this whenever a queue of published messages has grown or shrunk.
     pub(crate) fn update_congestion(&mut self) {
         let (mut is_full, mut is_overloaded, mut is_overloaded_elsewhere) = (false, false, false);
@@ -117,6 +128,9 @@ impl Server {
             is_full |= link.holds_publishers();
             is_overloaded |= link.holds_publishers() && link.queues.memory_of(Class::PubSub) >= OVERLOADED;
             is_overloaded_elsewhere |= link.is_overloaded;
+        }
+        for feed in self.feeds().filter(|feed| feed.holds_publishers()) {
+            (is_full, is_overloaded) = (true, is_overloaded || feed.memory() >= OVERLOADED);
         }
         let congestion = &mut self.congestion;
         if congestion.is_full && !is_full {
@@ -144,7 +158,9 @@ impl Server {
     /// Returns true if the full queues are those of links, and their sites have no subscribers of a channel.
     fn bypasses_full_queues(&self, channel: &[u8]) -> bool {
         let mut full = self.links.values().filter(|link| link.holds_publishers()).peekable();
-        full.peek().is_some() && full.all(|link| !link.subscribers.may_receive(channel))
+        !self.feeds().any(super::Feed::holds_publishers)
+            && full.peek().is_some()
+            && full.all(|link| !link.subscribers.may_receive(channel))
     }
 
     /// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.

@@ -8,6 +8,7 @@ use quipu_site::{Backlog, Class, Input, Message, Reason};
 use tokio::sync::Notify;
 
 use super::chunks::Chunks;
+use super::feed::Feed;
 use super::missed::Missed;
 use super::queues::Queues;
 use super::signal::{SIGNALS, Signal};
@@ -215,7 +216,9 @@ impl Server {
 
     /// Returns the memory of the messages to and from other sites, in bytes.
     pub(crate) fn link_memory(&self) -> usize {
-        self.links.values().map(Link::memory).chain(self.ended_links.values().map(EndedLink::memory)).sum()
+        let links =
+            self.links.values().map(Link::memory).chain(self.ended_links.values().map(EndedLink::memory));
+        links.chain(self.feeds().map(Feed::memory)).sum()
     }
 }
 
@@ -232,7 +235,9 @@ pub(crate) async fn close_all(server: &Handle) {
     let is_draining = |link: &Link| {
         link.queues.memory_of(Class::PubSub) > 0 && link.window.stalled_for(steady()) < IDLE_TIMEOUT
     };
-    while steady() - begin < TIMEOUT && server.borrow().links.values().any(is_draining) {
+    let has_more =
+        |server: &Server| server.links.values().any(is_draining) || server.feeds().any(Feed::is_draining);
+    while steady() - begin < TIMEOUT && has_more(&server.borrow()) {
         tokio::time::sleep(super::PACE).await;
     }
 }

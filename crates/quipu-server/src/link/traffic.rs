@@ -224,15 +224,7 @@ impl Server {
                 self.update_congestion();
             }
             Signal::Resume { prefix, received } => link.queues.resume(prefix, received),
-            Signal::Dropped { channels, unlisted } => {
-                let now = steady();
-                for (channel, age) in channels {
-                    self.channels.disconnect(Some(channel), now.saturating_sub(age));
-                }
-                if let Some(age) = unlisted {
-                    self.channels.disconnect(None, now.saturating_sub(age));
-                }
-            }
+            Signal::Dropped { channels, unlisted } => self.disconnect_missed(channels, unlisted),
             Signal::Closing => {
                 link.is_closing = true;
                 link.wake.notify_one();

@@ -82,7 +82,7 @@ impl Ranges {
             held: own.clone(),
             count: holding.count,
         };
-        let mut map = Map::default();
+        let (mut map, mut relay) = (Map::default(), Relay::default());
         let beside = |port: u16, place: usize| {
             let port = usize::from(port) + place;
             u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
@@ -92,10 +92,13 @@ impl Ranges {
             let tls_port = me.tls_port.map(|port| beside(port, place));
             let neighbour = Holder { port: beside(me.port, place), tls_port, ranges, ..me.clone() };
             let is_silent = config.log.is_none() || place == holding.place;
+            if place != holding.place {
+                relay.add(neighbour.address());
+            }
             map.hear(neighbour, true, (!is_silent).then(steady));
         }
         let (wanted, leaving) = (lean::collect(own), BTreeSet::new());
-        let (tasks, relay) = (SmallMap::new(), Relay::default());
+        let tasks = SmallMap::new();
         Self {
             count: holding.count,
             me,
@@ -149,6 +152,7 @@ impl Ranges {
             self.echo = steady();
         } else {
             let is_near = holder.host == self.me.host;
+            self.relay.add(holder.address());
             self.map.hear(holder, is_near, Some(steady()));
         }
         None
@@ -181,12 +185,5 @@ impl Ranges {
     /// Returns another server that holds a range.
     pub(crate) fn other_holder(&self, range: u16) -> Option<&Holder> {
         self.map.holders(range).find(|holder| holder.address() != self.me.address())
-    }
-
-    /// Sends a published message to all other servers.
-    pub(crate) fn relay(&self, channel: &[u8], payload: &[u8]) {
-        let me = self.me.address();
-        let others = self.map.all().map(Holder::address).filter(|address| *address != me);
-        self.relay.pass_on(others, channel, payload);
     }
 }

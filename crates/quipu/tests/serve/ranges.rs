@@ -398,3 +398,48 @@ fn older_users_and_functions_do_not_return_with_a_range() {
         machines[1].restart();
     }
 }
+
+#[test]
+fn a_burst_of_messages_reaches_another_process() {
+    let machine = Machine::start("--cores 2");
+    crate::shared_log::check_burst(machine.client(0), machine.client(1));
+}
+
+#[test]
+fn a_process_disconnects_subscribers_that_have_missed_a_message() {
+    let machine = Machine::start("--cores 2");
+    let [mut publisher, mut admin, mut missing, mut idle] = [0, 1, 1, 1].map(|place| machine.client(place));
+    missing.call("SUBSCRIBE news");
+    idle.call("SUBSCRIBE other");
+    // The connection of the other process is refused.
+    assert_eq!(admin.call("CONFIG SET maxclients 3"), "+OK");
+    publisher.call("PUBLISH news lost");
+    wait_for("the metric", || {
+        let mut scraper = machine.client(0);
+        scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
+        scraper.rest().contains("quipu_pubsub_dropped_total 1").then_some(())
+    });
+    assert_eq!(admin.call("CONFIG SET maxclients 100"), "+OK");
+    assert_eq!(missing.rest(), "");
+    publisher.call("PUBLISH other hello");
+    assert!(idle.reply().contains("hello"));
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_forwarded_script_publishes_once_at_every_server() {
+    let nats = Nats::start();
+    let ann = Machine::holding(&nats, "ann", "0");
+    assert_eq!(call(ann.port, "SET bar 1 NX"), "+OK");
+    let [bob, cem] = [("bob", "0"), ("cem", "1-2")].map(|(name, held)| Machine::holding(&nats, name, held));
+    ann.client(0).until("CLUSTER NODES", |nodes| {
+        [&bob, &cem].iter().all(|one| nodes.contains(&format!(":{}@", one.port)))
+    });
+    let mut subscribers = [&ann, &bob, &cem].map(|machine| machine.client(0));
+    subscribers.iter_mut().for_each(|subscriber| _ = subscriber.call("SUBSCRIBE news"));
+    bob.client(0).until("SET bar 2 NX", |reply| reply == "$-1");
+    for payload in ["first", "second"] {
+        bob.client(0).call(&format!("EVAL \"return redis.call('PUBLISH', 'news', '{payload}')\" 1 bar"));
+        assert!(subscribers.iter_mut().all(|subscriber| subscriber.reply().contains(payload)));
+    }
+}

@@ -2,6 +2,7 @@
 
 use crate::client::Client;
 use crate::nats::Nats;
+use crate::proxy::Proxy;
 use crate::{Site, wait_for};
 
 /// Waits until all sites show the same value.
@@ -229,5 +230,85 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
                 [&paris, &tokyo].iter().all(|site| site.client().call("GET n") == sum).then_some(())
             });
         }
+    }
+}
+
+/// Publishes more than a queue holds, and checks that a subscriber at another server receives all of it in order.
+pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
+    subscriber.call("SUBSCRIBE news");
+    let large = "x".repeat(1_200_000);
+    let payloads = || {
+        (0..15_000).map(|number| number.to_string()).chain((0..8).map(|number| format!("{large}{number}")))
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let command = |payload: String| {
+                format!("*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n${}\r\n{payload}\r\n", payload.len())
+            };
+            publisher.send(payloads().map(command).collect::<String>().as_bytes());
+        });
+        for (number, payload) in payloads().enumerate() {
+            assert!(
+                subscriber.reply() == format!("*[\"message\" \"news\" \"{payload}\"]"),
+                "message {number}"
+            );
+        }
+    });
+}
+
+/// Starts a site and a read replica. One of them reaches NATS through the proxy.
+fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 2]) {
+    let proxy = Proxy::start();
+    proxy.lead_to(nats.port);
+    let option = |is_behind| Nats::option_at(if is_behind { proxy.port } else { nats.port });
+    let paris = Site::start("paris", &option(is_site_behind));
+    paris.client().until("SET k v", |reply| reply == "+OK");
+    let reader = Site::start("reader", &format!("{} --read-only", option(!is_site_behind)));
+    until_all(&[&reader], "GET k", "\"v\"");
+    (proxy, [paris, reader])
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_burst_of_messages_reaches_a_read_replica() {
+    let nats = Nats::start();
+    let (_proxy, [paris, reader]) = with_replica(&nats, true);
+    check_burst(paris.client(), reader.client());
+    assert!(paris.metric("quipu_pubsub_dropped_total") < 1.0);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
+    let nats = Nats::start();
+    let (proxy, [paris, reader]) = with_replica(&nats, true);
+    proxy.shape(5, Some(200_000));
+    let [mut client, mut waiting] = [paris.client(), paris.client()];
+    client.call("EVAL \"for i = 1, 100 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0");
+    waiting.send(b"PUBLISH news x\r\n");
+    assert_eq!(client.call("INCR n"), ":1");
+    until_all(&[&reader], "GET n", "\"1\"");
+    assert!(!client.call("INFO commandstats").contains("cmdstat_publish:"));
+    proxy.shape(0, None);
+    assert_eq!(waiting.reply(), ":0");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
+    for is_site_behind in [true, false] {
+        let nats = Nats::start();
+        let (proxy, [paris, reader]) = with_replica(&nats, is_site_behind);
+        let (mut subscriber, cut) = (reader.client(), if is_site_behind { &paris } else { &reader });
+        subscriber.call("SUBSCRIBE news");
+        proxy.cut();
+        cut.client().until("INFO replication", |info| info.contains("shared_log:link=down"));
+        paris.client().call("PUBLISH news lost");
+        if is_site_behind {
+            wait_for("the metric", || (paris.metric("quipu_pubsub_dropped_total") > 0.0).then_some(()));
+        }
+        proxy.heal();
+        assert_eq!(subscriber.rest(), "");
+        assert!(cut.metric("quipu_pubsub_dropped_total") > 0.0);
     }
 }
