@@ -114,7 +114,10 @@ fn a_silent_connection_is_reported_and_replaced() {
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k old", |reply| reply == "+OK");
     let option = Nats::option_at(proxy.port);
-    let sites = [Site::start("tokyo", &option), Site::start("reader", &format!("{option} --read-only"))];
+    let sites = [
+        Site::start("tokyo", &option),
+        Site::start("reader", &format!("{option} --read-only --http 127.0.0.1:0")),
+    ];
     until_all(&sites.each_ref(), "GET k", "\"old\"");
     proxy.drop_answers();
     assert_eq!(paris.client().call("SET k new"), "+OK");
@@ -123,6 +126,7 @@ fn a_silent_connection_is_reported_and_replaced() {
         until_info(site, "shared_log:link=down");
         site.until_reported("link to log: no answer from NATS");
     }
+    assert!(sites[1].ask("GET /ready", "", 503).to_string().contains("no answer from NATS"));
     proxy.cut();
     proxy.heal();
     until_all(&sites.each_ref(), "GET k", "\"new\"");
