@@ -54,11 +54,16 @@ async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    match call.desk.ask(|server| server.refusal(!server.site.only_reads(), false)).await {
+    let refusal =
+        call.desk.ask(|server| server.staleness().or(server.refusal(!server.site.only_reads(), false)));
+    match refusal.await {
         Some(error) => Err(Problem::of_reply(&error)),
         None => Ok(Json(State {
             status: "ready",
-            warnings: call.desk.ask(|server| server.home_problems()).await,
+            warnings: call
+                .desk
+                .ask(|server| server.home_problems().into_iter().chain(server.shared_log_problem()).collect())
+                .await,
         })),
     }
 }

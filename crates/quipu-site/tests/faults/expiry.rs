@@ -25,7 +25,9 @@ impl World {
             let half = SKEW.cast_signed() / 2;
             self.places[at].lead = self.rng.i64(-half..half);
             assert_eq!(self.site(at).store.format(), FORMAT);
-            self.call(at, "INCR begin");
+            if !self.places[at].only_reads {
+                self.call(at, "INCR begin");
+            }
             self.sync(at);
         }
         self.calm().expect("no fault has happened");

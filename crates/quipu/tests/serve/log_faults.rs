@@ -114,10 +114,8 @@ fn a_silent_connection_is_reported_and_replaced() {
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k old", |reply| reply == "+OK");
     let option = Nats::option_at(proxy.port);
-    let sites = [
-        Site::start("tokyo", &option),
-        Site::start("reader", &format!("{option} --read-only --http 127.0.0.1:0")),
-    ];
+    let sites =
+        [Site::start("tokyo", &option), Site::start("reader", &format!("{option} --read-only --http 0"))];
     until_all(&sites.each_ref(), "GET k", "\"old\"");
     proxy.drop_answers();
     assert_eq!(paris.client().call("SET k new"), "+OK");
