@@ -136,6 +136,13 @@ fn links(server: &mut Server, text: &mut String) {
         let _ = writeln!(text, "quipu_shared_log_up {}", u8::from(is_up));
         head(text, "quipu_shared_log_lag_bytes", "gauge", "Bytes not yet appended to the shared log");
         let _ = writeln!(text, "quipu_shared_log_lag_bytes {lag}");
+        head(
+            text,
+            "quipu_shared_log_failures_total",
+            "counter",
+            "Lost or silent connections to the shared log",
+        );
+        let _ = writeln!(text, "quipu_shared_log_failures_total {}", server.stats.shared_log_failures);
     }
 }
 

@@ -11,6 +11,8 @@ pub(crate) struct Stats {
     pub(crate) output_limit_disconnections: u64,
     /// Commands that ended in a panic.
     pub(crate) panics: u64,
+    /// Sessions with the shared log that have failed after they had worked.
+    pub(crate) shared_log_failures: u64,
     /// Bytes of the changes sent to other sites.
     pub(crate) sent_to_sites: u64,
     /// Bytes of commands and replies.

@@ -208,7 +208,7 @@ impl Bucket {
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
     async fn clean(&self, content: Content) -> Result<Option<u64>, Error> {
-        let none = || json!({ "name": COPY, "bucket": self.name, "deleted": true });
+        let none = || json!({ "name": COPY, "bucket": self.name, "nuid": "none", "deleted": true });
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
 

@@ -310,6 +310,7 @@ impl Session {
             // A process that was killed can still append while this session begins, so another one of the same name is only
             // reported later.
             let has_worked = server.borrow().site.known_to_journal().is_some();
+            server.borrow_mut().stats.shared_log_failures += u64::from(has_worked);
             let is_twin = has_worked && error.kind == Kind::Twin;
             self.backs_off.set(is_twin || error.kind == Kind::Refused);
             let is_news = match error.kind {

@@ -24,7 +24,7 @@ pub(super) struct Loss {
     pub(super) read: u64,
     /// The value of `until` at which the site last read the journal again.
     reread: u64,
-    /// The time at which the gap was found.
+    /// The time at which the gap was found. The wall clock is the store's.
     since: Option<Now>,
 }
 
@@ -78,7 +78,7 @@ impl Site {
             journal.forget(now);
             journal.end_session(now.steady);
         } else {
-            journal.loss.since.get_or_insert(now);
+            journal.loss.since.get_or_insert(Now { wall: self.store.now(), ..now });
             tell(LOST);
         }
     }
