@@ -142,7 +142,7 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<R
         (server.site.name(), server.own_range())
     };
     let result = async {
-        let engine = Engine::connect(log, site, range).await?;
+        let engine = Box::pin(Engine::connect(log, site, range)).await?;
         let state = engine.state().await?;
         let removed = engine.removed().await?;
         Ok::<_, Error>((engine, state, removed))

@@ -43,7 +43,7 @@ mod tests {
             assert!(check(&config).is_ok());
         }
         for (config, setting) in [
-            (Config { max_age: Duration::from_secs(60), ..new() }, "max_age"),
+            (Config { max_age: Duration::from_mins(1), ..new() }, "max_age"),
             (Config { max_messages: 1000, ..old() }, "max_msgs with"),
             (Config { max_bytes: 1 << 30, ..old() }, "max_bytes"),
             (Config { max_messages_per_subject: 1, ..new() }, "max_msgs_per_subject"),

@@ -162,7 +162,7 @@ async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::
         let Some(message) = messages.next().await else { break };
         match message.payload.split_first_chunk() {
             Some((head, bytes)) if u32::from_le_bytes(*head) == number => {
-                timeout(HURRY, writer.write_all(bytes)).await??
+                timeout(HURRY, writer.write_all(bytes)).await??;
             }
             _ => break,
         }

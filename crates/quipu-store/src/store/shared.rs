@@ -147,8 +147,12 @@ mod tests {
 
     fn merge(stores: &mut [&mut Store]) {
         let mut latest = Revisions::default();
-        stores.iter().for_each(|store| latest.add(store));
-        stores.iter_mut().for_each(|store| store.apply_revisions(&latest));
+        for store in &*stores {
+            latest.add(store);
+        }
+        for store in stores {
+            store.apply_revisions(&latest);
+        }
     }
 
     fn send(from: &mut Store, to: &mut Store) {

@@ -436,7 +436,9 @@ fn a_forwarded_script_publishes_once_at_every_server() {
         [&bob, &cem].iter().all(|one| nodes.contains(&format!(":{}@", one.port)))
     });
     let mut subscribers = [&ann, &bob, &cem].map(|machine| machine.client(0));
-    subscribers.iter_mut().for_each(|subscriber| _ = subscriber.call("SUBSCRIBE news"));
+    for subscriber in &mut subscribers {
+        subscriber.call("SUBSCRIBE news");
+    }
     bob.client(0).until("SET bar 2 NX", |reply| reply == "$-1");
     for payload in ["first", "second"] {
         bob.client(0).call(&format!("EVAL \"return redis.call('PUBLISH', 'news', '{payload}')\" 1 bar"));

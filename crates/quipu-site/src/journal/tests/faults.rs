@@ -136,9 +136,9 @@ impl World {
             }
         };
         if matches!(told, Told::Failed) {
-            self.fail(at)
+            self.fail(at);
         } else {
-            self.step(at, Input::Journal(told))
+            self.step(at, Input::Journal(told));
         }
         true
     }
