@@ -35,6 +35,7 @@ mod scripts;
 mod settings;
 mod shared_log;
 mod sites;
+mod slow_link;
 mod stock;
 mod streams;
 mod talk;
