@@ -183,6 +183,7 @@ impl Caller for Client<'_> {
         if let Some(before) = before {
             server.report(before);
         }
+        server.spill();
         self.show(words);
     }
 

@@ -252,6 +252,10 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
                 break;
             }
         }
+        if writes {
+            // After a spill, the last changes are in a later frame than their commands have noted.
+            session.note_write(server);
+        }
     }
     if !server.monitors.is_empty() {
         monitor::show(server, session, &[b"exec"]);

@@ -120,6 +120,7 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
         copies.clone(),
         format!("CLIENT REPLY OFF\r\n{copies}CLIENT REPLY ON\r\n"),
         format!("MULTI\r\n{copies}EXEC\r\n"),
+        "EVAL \"for i = 1, 150 do redis.call('COPY', 'big', 'copy', 'REPLACE') end\" 0\r\n".to_owned(),
     ] {
         let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
         client.send(format!("{input}ECHO end\r\n").as_bytes());
