@@ -16,7 +16,7 @@ use crate::command::{answers_version, cargo, run, run_quietly};
 pub(crate) type Program = (&'static str, &'static str);
 
 /// Programs that the tests start.
-const PROGRAMS: [Program; 10] = [
+const PROGRAMS: [Program; 11] = [
     ("python3", "python3"),
     ("node", "nodejs"),
     ("npm", "npm"),
