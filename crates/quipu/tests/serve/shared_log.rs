@@ -279,6 +279,17 @@ fn a_burst_of_messages_reaches_a_read_replica() {
 
 #[test]
 #[ignore = "needs nats-server"]
+fn a_burst_of_messages_reaches_another_site() {
+    let nats = Nats::start();
+    let [paris, tokyo] = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
+    let mut subscriber = tokyo.client();
+    subscriber.call("SUBSCRIBE news");
+    paris.client().until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
+    check_burst(paris.client(), subscriber);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
 fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
     let nats = Nats::start();
     let (proxy, [paris, reader]) = with_replica(&nats, true);
