@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 
 use quipu_crdt::NodeName;
 use quipu_site::folder::mark_behind;
-use quipu_site::{HomeState, Log};
+use quipu_site::{HomeState, Log, Peer};
 use quipu_store::{HOMES, Output, Replies, Reply, lean};
 
 use crate::acl::Occasion;
@@ -68,6 +68,9 @@ impl Server {
         let (site, is_writable) = (&self.shard.site, !self.log.disk().has_problem());
         let states = site.home_states().into_iter().filter(|_| is_member);
         let homes = states.map(|(name, state)| {
+            // A site does not read its links while it cannot write, so silence means nothing.
+            let is_unheard = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
+            let state = if is_unheard { HomeState::Up } else { state };
             (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
         });
         let watch = &mut self.shard.home_watch;

@@ -9,6 +9,8 @@ use std::process::ExitCode;
 use clap::Parser;
 use clap::error::ErrorKind;
 
+use crate::terminal::complain;
+
 /// The reason why a command ends without a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -39,15 +41,14 @@ impl Exit {
         }
     }
 
-    #[expect(clippy::print_stderr, reason = "error messages go to stderr")]
     fn report(self) -> ExitCode {
         match self {
             Self::Usage(problem) => {
-                eprintln!("error: {problem}");
+                complain(format!("error: {problem}"));
                 ExitCode::from(254)
             }
             Self::Crash(problem) => {
-                eprintln!("error: {problem}");
+                complain(format!("error: {problem}"));
                 ExitCode::from(255)
             }
             Self::Unread => ExitCode::from(141),

@@ -195,9 +195,10 @@ async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
 }
 
 async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) -> Result<(), Error> {
+    let is_append = matches!(ask, Ask::Append(..));
     let answer = session.engine.carry_out(ask).await?;
-    // The other sites would take what is only in memory for saved.
-    while server.borrow().log.disk().has_problem() {
+    // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
+    while server.borrow().log.disk().has_problem() && !is_append {
         sleep(Duration::from_millis(100)).await;
     }
     tell(&server, answer.as_told()).await;

@@ -126,8 +126,10 @@ impl Decisions {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
             Change::Series { life, from, token } => {
                 self.fences.add(*life, *from, *token);
-                // A site that was replaced by force has gone on deciding.
-                if *life != me && !self.homes.values().any(|home| home.site == life.node.as_str()) {
+                if life.node == me.node && *life != me {
+                    self.fences.inherit();
+                } else if !self.homes.values().any(|home| home.site == life.node.as_str()) {
+                    // A site that was replaced by force has gone on deciding.
                     self.fences.doubt(Doubt::LostTail);
                 }
             }

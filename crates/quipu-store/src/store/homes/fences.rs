@@ -53,6 +53,9 @@ pub(super) struct Fences {
     pub(super) old_epoch: u64,
     #[serde(skip)]
     doubt: Doubt,
+    /// True from a restore until the next series.
+    #[serde(skip)]
+    is_restored: bool,
 }
 
 /// The reason for which the next token of this store could be too low.
@@ -73,6 +76,11 @@ impl Fences {
         self.doubt = self.doubt.max(doubt);
     }
 
+    /// Notes a series of an earlier life of this site. It was above the series that this site could not know of.
+    pub(super) fn inherit(&mut self) {
+        self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
+    }
+
     pub(super) fn add(&mut self, life: ReplicaId, from: u64, token: u64) {
         let series = self.series.entry(life).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {
@@ -91,6 +99,7 @@ impl Fences {
 impl Store {
     /// Notes that the data directory may lack tokens that were given out, because it comes from a backup or a repair.
     pub fn note_restored(&mut self) {
+        self.decisions.fences.is_restored = true;
         self.decisions.fences.doubt(Doubt::LostSeries);
     }
 
@@ -119,6 +128,7 @@ impl Store {
             return;
         }
         let doubt = std::mem::replace(&mut self.decisions.fences.doubt, Doubt::None);
+        self.decisions.fences.is_restored = false;
         let (fences, me) = (&self.decisions.fences, self.id());
         let latest = |life: &ReplicaId| fences.token(*life, self.lives.known(self.lives.find(*life)?));
         let highest = fences.series.keys().filter_map(latest).max().unwrap_or(0);
