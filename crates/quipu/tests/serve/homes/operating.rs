@@ -3,9 +3,11 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 use super::{NOTHING, decided, fence, move_home};
+use crate::nats::Nats;
 use crate::proxy::Proxy;
 use crate::settings::refusal;
 use crate::{Site, wait_for};
@@ -163,6 +165,37 @@ fn a_home_with_a_full_disk_moves_and_does_not_decide_after_a_crash() {
     proxy.heal();
     until_info(&paris, "site=tokyo,status=up");
     assert_eq!(decided(&mut paris.client(), "LPOP jobs"), NOTHING);
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_home_with_a_full_disk_moves_through_the_shared_log() {
+    let nats = Nats::start();
+    let [paris, tokyo] = ["paris", "tokyo"].map(|name| {
+        let site = Site::start(name, &nats.option());
+        until_info(&site, "site=paris,status=up");
+        site
+    });
+    sync(&tokyo, &paris);
+    paris.limit_files("0");
+    let mut waiting = paris.client();
+    waiting.send(b"SET k v\r\n");
+    until_info(&paris, "site=paris,status=unwritable");
+    move_home(&paris, &["tokyo"]);
+    until_info(&tokyo, "site=tokyo,status=up");
+}
+
+#[test]
+fn a_home_whose_log_is_torn_waits_for_every_member() {
+    let (mut paris, _tokyo, proxy) = behind_proxy("");
+    paris.kill();
+    proxy.cut();
+    let log = paris.newest("log-");
+    log.write_all_at(&[9, 0, 0], log.metadata().unwrap().len()).unwrap();
+    paris.restart();
+    paris.until_reported("may lack earlier decisions, and waits for tokyo");
+    move_home(&paris, &["paris", "--force"]);
+    assert_eq!(decided(&mut paris.client(), "SET lock me NX"), "+OK");
 }
 
 #[test]
