@@ -13,7 +13,9 @@ struct Running(Site, MemoryLog, u64);
 
 fn store(name: &str, life: u64, frames: &[Frame]) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), life), 7);
-    frames.iter().for_each(|frame| _ = store.receive(&frame.bytes).unwrap());
+    for frame in frames {
+        store.receive(&frame.bytes).unwrap();
+    }
     store.write_format(FORMAT);
     store
 }

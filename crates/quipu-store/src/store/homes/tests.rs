@@ -172,7 +172,9 @@ fn tokens_after_an_upgrade_exceed_those_of_format_5() {
         let frames: Vec<Frame> = paris.take_frames().collect();
         // This store writes the newer format before the older frames arrive.
         let mut from_frames = life("paris", 2, &[]);
-        frames.iter().for_each(|frame| _ = from_frames.receive(&frame.bytes).unwrap());
+        for frame in &frames {
+            from_frames.receive(&frame.bytes).unwrap();
+        }
         for mut store in [from_frames, from_snapshot(&mut paris)] {
             store.write_format(FORMAT);
             let mut store = from_snapshot(&mut store);
