@@ -121,7 +121,8 @@ impl Server {
     }
 
     fn evict(&mut self) -> Room {
-        if self.site.store.policy().0 == Policy::None {
+        // A snapshot needs its memory only for a while, and an evicted key is gone at all sites.
+        if self.site.store.policy().0 == Policy::None || self.site.is_receiving_copy() {
             return Room::Full;
         }
         if self.log.disk().has_problem() {

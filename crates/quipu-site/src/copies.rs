@@ -1,8 +1,10 @@
 //! Copies of the content. A site saves one in its data folder, sends one to a site that lacks more than the log has, and
 //! receives one itself.
 
+mod rejoin;
+
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Cursor, FrameError, Store};
+use quipu_store::{Cursor, FrameError, RESERVED, Snapshot, Store};
 use serde_bytes::Bytes;
 
 use crate::Site;
@@ -12,7 +14,7 @@ use crate::peer::Sending;
 use crate::site::{CopyStep, Effect, Now, Reason};
 
 /// The copies in the data folder. Each is named after the position up to which it covers the log.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Copies {
     /// The unfinished copy, and the place at which its next piece begins.
     unfinished: Option<(u64, Cursor)>,
@@ -30,6 +32,8 @@ pub(crate) struct Copies {
     next: u64,
     /// [`Store::flushes`] when the latest copy began.
     flushes: u64,
+    /// The content from before a snapshot that lacked a part of it, until the two are merged.
+    pub(crate) unmerged: Option<Snapshot>,
 }
 
 impl Copies {
@@ -79,6 +83,11 @@ impl Site {
         self.copies.unfinished.is_some()
     }
 
+    /// Returns true while a snapshot from another site takes memory beside the content.
+    pub fn is_receiving_copy(&self) -> bool {
+        self.peers.values().any(|peer| peer.receiving.is_some())
+    }
+
     /// Saves a copy if it is time. Content from another site has changes that this one has not received yet. A start could not
     /// tell them from others, so that content is saved once they have arrived.
     pub(crate) fn save_if_due(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
@@ -89,7 +98,16 @@ impl Site {
     }
 
     fn begin_to_save(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+        if !self.merge_own_content(log, now, out) {
+            return;
+        }
         self.commit(log, now);
+        if self.copies.awaited.is_some() && self.copies.ended >= Some(log.end()) && !self.only_reads() {
+            // A copy is known by its position, so the end of this one could not be told from that of the previous one.
+            let (name, address) = (self.name(), self.settings.address.clone());
+            self.call(&[b"HSET", RESERVED, name.as_str().as_bytes(), address.as_bytes()]);
+            self.commit(log, now);
+        }
         let position = log.end();
         out.push(Effect::Copy(CopyStep::Begin));
         out.push(Effect::Copy(CopyStep::Part(self.store.copy_head())));
@@ -182,13 +200,7 @@ impl Site {
     ) -> Result<(), Reason> {
         let copy = self.peers.get_mut(&name).and_then(|peer| peer.receiving.take());
         let Some(copy) = copy else { return Ok(()) };
-        if !self.use_copy(*copy, target, log, now, out) {
-            return Err(Reason::for_both(format!(
-                "this site and {name} each lack changes that the other's log no longer has: start one with an empty data \
-                 directory and --peer"
-            )));
-        }
-        Ok(())
+        self.accept_copy(name, (*copy, target), log, now, out)
     }
 
     /// Replaces the content with a copy. The folder must have it before clients see it. Returns false if the copy lacks something.
@@ -200,7 +212,7 @@ impl Site {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let is_used = self.replace_store(copy, target, log, now);
+        let is_used = self.replace_store(copy, target, false, log, now);
         if is_used {
             self.copies.replace();
             self.save_if_due(log, now, out);
@@ -222,7 +234,7 @@ impl Site {
 pub(crate) mod tests {
     use std::num::NonZeroU64;
 
-    use quipu_store::{FORMAT, Frame, RESERVED, Replies, Store};
+    use quipu_store::{FORMAT, Frame, Replies, Store};
 
     use crate::log::Entry;
     use crate::{Effect, Input, MemoryLog, Message, Now, Opened, Settings, Site, Waiting};
@@ -322,6 +334,19 @@ pub(crate) mod tests {
         // The site has the copy, and what only its own log had.
         assert!(paris.store.has(b"tokyo0") && paris.store.has(b"paris0"));
         assert!(matches!(room(&mut paris, &mut log), Some(Effect::Unlink(name, _)) if name == oslo));
+    }
+
+    #[test]
+    fn a_received_copy_is_saved_at_a_new_position_although_the_log_has_not_grown() {
+        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        paris.commit(&mut log, Now::default());
+        let before = log.end();
+        paris.step(Input::Copied(before, Some(1)), &mut log, Now::default(), &mut out);
+        let tokyo = site("tokyo").store;
+        let mut copy = Store::restore(ReplicaId::new(paris.name(), 2), 7, &tokyo.copy_head()).unwrap();
+        copy.add_piece(&tokyo.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
+        assert!(paris.use_copy(copy, tokyo.version(), &mut log, Now::default(), &mut out));
+        assert!(paris.copies.begun > Some(before));
     }
 
     /// A log of which one frame cannot be read.

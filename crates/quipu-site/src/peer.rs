@@ -66,7 +66,7 @@ pub struct Peer {
     /// The version of that copy, and the end of the log when it began. The site may lack much until it has all of this.
     pub(crate) copied: VersionVector,
     copied_until: Option<u64>,
-    /// The time since which the site lacks changes that the log no longer has.
+    /// The time since which the site lacks changes that the log no longer has, or 0 if it needs a snapshot in any case.
     gap: Option<u64>,
     /// The number of the latest message about read keys that the site was sent.
     read: u64,
@@ -130,6 +130,22 @@ impl Peer {
             self.reached = None;
         }
         self.needed.min(self.known)
+    }
+
+    /// Returns true if a snapshot is being sent to the site, or the site has not confirmed one yet.
+    pub(crate) fn awaits_copy(&self) -> bool {
+        !matches!(self.sending, Sending::Nothing) || !self.progress.version().includes(&self.copied)
+    }
+
+    /// Stops waiting for the site to confirm a snapshot, so that it gets another one if it still lacks changes.
+    pub(crate) fn forget_copy(&mut self) {
+        (self.copied, self.copied_until) = (VersionVector::default(), None);
+    }
+
+    /// Notes that no other site can supply what the site lacks, so that it gets a snapshot without the usual wait.
+    pub(crate) fn hasten_copy(&mut self) {
+        self.forget_copy();
+        self.gap = Some(0);
     }
 
     fn note_known(&mut self, out: &mut Vec<Effect>) {
@@ -212,7 +228,7 @@ impl Site {
             (peer.is_linked, peer.unlinked) = (false, Some(self.store.now()));
             peer.away = (0, BTreeMap::new());
             (peer.sending, peer.receiving, peer.gap) = (Sending::Nothing, None, None);
-            (peer.copied, peer.copied_until) = (VersionVector::default(), None);
+            peer.forget_copy();
         }
     }
 
@@ -327,7 +343,7 @@ impl Site {
     }
 
     /// Begins to send all content to a site, and tells both operators the reason.
-    fn fill(&mut self, name: NodeName, reason: &str, out: &mut Vec<Effect>) {
+    pub(crate) fn fill(&mut self, name: NodeName, reason: &str, out: &mut Vec<Effect>) {
         if let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) {
             out.push(Effect::Send(name, Message::Problem(reason).encode()));
             out.push(Effect::Tell(name, reason.to_owned().into()));
@@ -341,6 +357,9 @@ impl Site {
         let (is_loading, version) = (self.is_loading(), self.store.version());
         let Some(peer) = self.peers.get_mut(&name) else { return false };
         let has_copy = peer.progress.version().includes(&peer.copied);
+        if is_loading && peer.gap == Some(0) {
+            return false;
+        }
         if is_loading || !has_copy || !peer.progress.lacks_forgotten(log, &version) {
             peer.gap = None;
             return false;

@@ -378,11 +378,13 @@ impl Site {
     }
 
     /// Replaces the store with a copy from another site, and applies the own log to it. Its content is valid from the
-    /// version `target` on. Keeps the old store and returns false if the new one lacks something.
+    /// version `target` on. Keeps the old store and returns false if the new one lacks something, unless the two may be
+    /// merged.
     pub(crate) fn replace_store(
         &mut self,
         mut store: Store,
         target: VersionVector,
+        may_merge: bool,
         log: &mut impl Log,
         now: Now,
     ) -> bool {
@@ -397,7 +399,10 @@ impl Site {
         }
         // The journal has what a site that only reads lacks for a moment.
         if !(store.version().includes(&self.store.version()) || self.only_reads()) {
-            return false;
+            if !may_merge {
+                return false;
+            }
+            self.copies.unmerged = Some(self.store.snapshot());
         }
         store.take_place_of(&mut self.store);
         (self.store, self.waiting, self.target) = (store, waiting, Some(target));

@@ -43,6 +43,17 @@ impl Waiting {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
+    /// Applies the waiting frames after the store has learned changes in another way. Returns the same as [`Waiting::receive`].
+    pub(crate) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
+        let mut learned = Vec::new();
+        self.stuck = None;
+        for frames in self.early.values_mut() {
+            apply_first(store, frames, &mut learned, &mut self.stuck);
+        }
+        self.unblock(store, &mut learned);
+        learned
+    }
+
     /// Returns the frame that is stuck: the store no longer remembers what it needs for it.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()

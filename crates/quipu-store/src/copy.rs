@@ -8,6 +8,8 @@
 //! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when a deadline sets values aside or
 //! brings them back. The next piece then has the whole key, so that further moves cannot hold up the copy.
 
+mod merge;
+
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
@@ -18,6 +20,7 @@ use crate::object::{Copied, CopiedMore, Object};
 use crate::store::{Decisions, Recent};
 use crate::times::Times;
 use crate::{FrameError, Store};
+pub use merge::Snapshot;
 
 /// The place at which a piece of a copy begins. The default is that of the first piece.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

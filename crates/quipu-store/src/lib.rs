@@ -104,7 +104,7 @@ mod value;
 
 pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_number};
 pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
-pub use copy::Cursor;
+pub use copy::{Cursor, Snapshot};
 pub use databases::DATABASES;
 pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of, results_of};
 pub use lookups::Lookups;

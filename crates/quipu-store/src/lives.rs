@@ -3,6 +3,8 @@
 //! A **life** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
 //! a life is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
 
+mod merge;
+
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
@@ -11,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::lean;
 use crate::times::Times;
+pub(crate) use merge::{Known, Sides};
 
 /// Index of a life in this store.
 pub(crate) type Life = u16;

@@ -25,6 +25,7 @@
 //! a site that returns after a long time could patch any value that it passes on its way to the newest.
 
 mod bits;
+mod merge;
 mod packed;
 mod parts;
 mod score;

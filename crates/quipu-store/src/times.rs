@@ -39,6 +39,14 @@ impl Times {
         self.latest = self.latest.max(time);
     }
 
+    /// Replaces the times of a life with those that another store has under the index `there`.
+    pub(crate) fn copy_row(&mut self, life: Life, other: &Self, there: Life) {
+        let at = usize::from(life);
+        self.rows.resize(self.rows.len().max(at + 1), Vec::new());
+        self.rows[at] = other.rows.get(usize::from(there)).cloned().unwrap_or_default();
+        self.latest = self.latest.max(other.latest);
+    }
+
     /// Returns the beginning of the interval in which a change was made, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
         let Some(row) = self.rows.get(usize::from(dot.life())) else { return 0 };

@@ -404,6 +404,24 @@ impl World {
             // The site does not show the value that it has asked for.
             return Ok(());
         }
+        let all = || self.history.0.iter().filter(|one| one.key == key).map(|one| &one.change);
+        let is_step = |change: &Change| matches!(change, Change::Step(..) | Change::Once(..));
+        if self.has_merged
+            && all().filter(|step| is_step(step)).any(|step| all().any(|other| other.covers(step)))
+        {
+            // A merge can bring back the removed part of a sum. Sites with the same version still agree.
+            let mut same = self.open_sites();
+            same.retain(|other| {
+                self.site(*other).store.version() == *version
+                    && self.site(*other).store.now() == self.site(site).store.now()
+            });
+            let shown: BTreeSet<String> = same.into_iter().map(|other| self.shown(other, key)).collect();
+            return if shown.len() > 1 {
+                Err(format!("{key} differs after a merge: {shown:?}"))
+            } else {
+                Ok(())
+            };
+        }
         let (content, deadline) = self.history.content(key, version, life);
         let is_hidden = deadline <= self.site(site).store.now();
         let wanted = if is_hidden { "-".to_owned() } else { content };

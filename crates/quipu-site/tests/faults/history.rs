@@ -319,7 +319,7 @@ pub(crate) fn saw((by, one): (usize, &Operation), (at, other): (usize, &Operatio
 
 impl Change {
     /// Returns true if the change removes another one that its author had seen.
-    fn covers(&self, other: &Self) -> bool {
+    pub(crate) fn covers(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Clear(None) | Self::Flush | Self::Expired | Self::Write(None, _) | Self::Text(_), _)
             | (Self::Expire(_), Self::Expire(_))

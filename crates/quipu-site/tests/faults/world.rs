@@ -50,6 +50,8 @@ pub(crate) struct World {
     pub(crate) copies: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
+    /// True once a site has merged two snapshots.
+    pub(crate) has_merged: bool,
     /// The first wrong step that the final content does not show.
     pub(crate) problem: Option<String>,
     /// The events so far, if they are recorded.
@@ -93,6 +95,7 @@ impl World {
             cuts: BTreeSet::new(),
             copies: BTreeSet::new(),
             hopeless: None,
+            has_merged: false,
             problem: None,
             story: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
         };
@@ -341,7 +344,10 @@ impl World {
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::Journal(ask) => self.ask_engine(at, ask),
             Effect::DropLogBefore(position) => self.places[at].folder.drop_log_before(position),
-            Effect::Tell(name, state) => self.tell(|| format!("s{at} tells of {name}: {state}")),
+            Effect::Tell(name, state) => {
+                self.has_merged |= state.ends_with("merging");
+                self.tell(|| format!("s{at} tells of {name}: {state}"));
+            }
             Effect::Confirmed | Effect::Publish { .. } | Effect::Subscribers(..) => {}
         }
     }

@@ -4,6 +4,8 @@
 //! of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this site has a change of every other one that had seen it.
 //! Nobody can then remove anything else without the addition, and the bit is all that is stored.
 
+mod merge;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;

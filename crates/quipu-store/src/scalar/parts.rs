@@ -94,7 +94,7 @@ impl Scalar {
         *self = Self::of(all);
     }
 
-    fn of(mut more: More) -> Self {
+    pub(super) fn of(mut more: More) -> Self {
         let write = more.writes.pop();
         let mut scalar = Self { write, more: Some(Box::new(more)) };
         scalar.tidy();

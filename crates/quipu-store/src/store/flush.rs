@@ -138,6 +138,11 @@ impl Store {
         self.flushes
     }
 
+    /// Makes unfinished copies begin again, as a flush does.
+    pub(crate) const fn restart_copies(&mut self) {
+        self.flushes += 1;
+    }
+
     /// Removes everything with one change. Returns false if this is not possible.
     pub(crate) fn flush(&mut self) -> bool {
         let is_possible = self.may_flush && self.format >= Change::Flush.format();

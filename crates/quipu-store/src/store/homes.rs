@@ -166,6 +166,23 @@ impl Decisions {
         }
     }
 
+    /// Adds the homes, series and results of another store.
+    pub(crate) fn merge(&mut self, other: Self, me: ReplicaId) {
+        for (prefix, home) in other.homes.iter().chain(&other.removed) {
+            self.note_home(prefix, home, SERIES, me);
+        }
+        self.fences.merge(other.fences);
+        for (life, results) in other.results {
+            let known = self.results.entry(life).or_default();
+            known.before = known.before.max(results.before);
+            results
+                .answered
+                .into_iter()
+                .flat_map(|(first, last)| first..=last)
+                .for_each(|number| known.add(number, 0));
+        }
+    }
+
     fn home_of(&self, key: &[u8]) -> Option<(&[u8], &Home)> {
         // Of the prefixes of one key, the longest is the last in order.
         let mut homes = self.homes.iter();

@@ -9,6 +9,7 @@ use crate::{Cursor, FORMAT, Replies, Reply};
 mod bits;
 mod flushes;
 mod ids;
+mod merges;
 mod restarts;
 
 const SITES: usize = 3;

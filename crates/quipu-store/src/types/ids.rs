@@ -9,6 +9,8 @@
 //! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and every other site has
 //! seen them: nobody can then count them without knowing that. Forgetting does not change the sum, so each site does it by itself.
 
+mod merge;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 

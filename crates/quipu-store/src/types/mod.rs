@@ -14,6 +14,7 @@ mod hash;
 mod id;
 mod ids;
 mod list;
+mod merge;
 mod parts;
 mod position;
 mod scores;

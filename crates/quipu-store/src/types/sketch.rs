@@ -3,6 +3,8 @@
 //! Each life adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
 //! removes nothing of it. Only its own life can drop a removed share, because that life may still add to it.
 
+mod merge;
+
 use std::borrow::Cow;
 use std::ops::Range;
 

@@ -11,6 +11,7 @@ mod copied;
 mod groups;
 mod history;
 mod id_set;
+mod merge;
 mod names;
 mod pending;
 mod plain;

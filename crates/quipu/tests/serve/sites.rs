@@ -301,3 +301,38 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
     tokyo.restart();
     client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\"") && !members.contains("\"~"));
 }
+
+#[test]
+fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
+    let mut sites = vec![Site::start("paris", "")];
+    sites[0].client().expect(&[("SADD set old gone", ":2"), ("INCRBY n 1", ":1")]);
+    sites.push(Site::join("tokyo", &sites[0]));
+    sites[0].client().until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
+    sites.iter_mut().for_each(Site::kill);
+    let mut heirs = Vec::new();
+    for (site, (other, heir)) in sites.iter_mut().zip([("tokyo", "oslo"), ("paris", "rome")]) {
+        site.options.clear();
+        site.restart();
+        let name = &site.name;
+        site.client().expect(&[
+            (&format!("QUIPU.FORGET {other}"), ":1"),
+            ("INCRBY n 5", ":6"),
+            (&format!("SADD set {name}"), ":1"),
+            (&format!("SREM set {}", if other == "tokyo" { "gone" } else { "old" }), ":1"),
+        ]);
+        // The log of a new site begins after the snapshot that it has received.
+        heirs.push(Site::join(heir, site));
+        site.kill();
+    }
+    heirs[1].stop();
+    heirs[1].options = format!("--peer 127.0.0.1:{}", heirs[0].port);
+    heirs[1].restart();
+    for site in &heirs {
+        let mut client = site.client();
+        client.until("GET n", |reply| reply == "\"11\"");
+        client.until("SORT_RO set ALPHA", |reply| reply == "*[\"paris\" \"tokyo\"]");
+    }
+    heirs[1].kill();
+    heirs[1].restart();
+    heirs[1].client().until("GET n", |reply| reply == "\"11\"");
+}

@@ -88,6 +88,13 @@ impl Fences {
         }
     }
 
+    pub(super) fn merge(&mut self, other: Self) {
+        self.old_epoch = self.old_epoch.max(other.old_epoch);
+        for (life, series) in other.series {
+            series.into_iter().for_each(|(from, token)| self.add(life, from, token));
+        }
+    }
+
     /// Returns the token of a change, if it is in a series.
     fn token(&self, life: ReplicaId, number: u64) -> Option<u64> {
         let series = self.series.get(&life)?;

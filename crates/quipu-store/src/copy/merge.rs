@@ -1,0 +1,88 @@
+//! Merging two snapshots, for sites that each lack frames which no log has any more.
+//!
+//! Every entry has the dot of its change. An entry stays if both stores have it, or if the other store does not know its change.
+//! The result is nearly always what the frames would have given, but a store keeps no trace of a removed counter, so it is not
+//! exact. A merge therefore ends with a change that is in no frame: other sites can only reach the new version through a snapshot.
+
+use serde_bytes::Bytes;
+
+use super::Cursor;
+use crate::change::Change;
+use crate::deadlines::Deadline;
+use crate::lives::{Lives, Sides};
+use crate::object::Object;
+use crate::{FrameError, RESERVED, Store};
+
+/// The approximate size of a piece, in bytes.
+const PIECE: usize = 1 << 20;
+
+/// The encoded content of a store at one moment.
+pub struct Snapshot {
+    head: Vec<u8>,
+    pieces: Vec<Vec<u8>>,
+}
+
+impl Store {
+    /// Returns the whole content. Call [`Store::take_frames`] first.
+    pub fn snapshot(&self) -> Snapshot {
+        let (mut pieces, mut next) = (Vec::new(), Some(Cursor::default()));
+        while let Some(from) = next {
+            let (piece, after) = self.copy_piece(from, PIECE);
+            pieces.push(piece);
+            next = after;
+        }
+        Snapshot { head: self.copy_head(), pieces }
+    }
+
+    /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the two stores together have too many lives. The content is then unchanged.
+    pub fn merge(&mut self, snapshot: Snapshot) -> Result<(), FrameError> {
+        let seed = self.keys.seed();
+        let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
+        let mut lives = self.lives.clone();
+        let sides = lives.merge(&other.lives).ok_or(FrameError::Malformed { at: 0 })?;
+        // The dots of both stores then have the same indexes.
+        other.lives = lives;
+        for piece in snapshot.pieces {
+            other.add_piece(&piece)?;
+        }
+        self.lives = other.lives;
+        self.write_format(other.format);
+        self.decisions.merge(other.decisions, self.lives.id(self.me));
+        let new = other.keys.iter().filter(|(name, _)| self.keys.content(name).is_none());
+        let names: Vec<Vec<u8>> = self.keys.iter().chain(new).map(|(name, _)| name.to_vec()).collect();
+        for name in names {
+            let mut theirs = Object::default();
+            other.keys.restore(&name, |object| theirs = std::mem::take(object));
+            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, (&self.lives, seed)));
+            self.note_missing(&name);
+        }
+        self.learn_places();
+        self.restart_copies();
+        self.change(&Change::DropOwn { key: Bytes::new(RESERVED) });
+        self.take_frames().for_each(drop);
+        Ok(())
+    }
+}
+
+impl Object {
+    fn merge(&mut self, mut other: Self, sides: &Sides, (lives, seed): (&Lives, u64)) {
+        for object in [&mut *self, &mut other] {
+            if let Some(expired) = object.expired.take() {
+                object.join(expired.content, seed);
+            }
+        }
+        self.scalar = self.scalar.merged(&other.scalar, sides);
+        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (lives, seed));
+        let ours = std::mem::take(&mut self.deadlines);
+        let [ours, theirs] =
+            [ours, other.deadlines].map(|all| all.iter().copied().collect::<Vec<Deadline>>());
+        for deadline in sides.merge(&ours, &theirs, |deadline| deadline.dot) {
+            self.deadlines.add(deadline);
+        }
+        self.arrange(lives, seed);
+        self.tidy();
+    }
+}

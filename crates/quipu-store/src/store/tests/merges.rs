@@ -1,0 +1,59 @@
+//! Merging two snapshots must give what the frames give.
+
+use super::*;
+
+/// Returns a store with the content of another one, and a life of its own.
+fn copy_of(store: &Store) -> Store {
+    let mut copy = Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.copy_head()).unwrap();
+    copy.add_piece(&store.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
+    copy
+}
+
+/// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.
+fn may_remove_a_sum(story: &[String], key: &str) -> bool {
+    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|word| line.contains(word));
+    story.iter().filter(concerns).any(|line| !line.contains("INCR"))
+}
+
+/// Returns a dump without the sums of counters.
+fn without_sums(dump: Option<&String>) -> Option<String> {
+    Some(dump?.split("Number(").map(|part| part.split_once("))").map_or(part, |(_, rest)| rest)).collect())
+}
+
+#[test]
+fn a_merge_gives_the_same_content_as_the_frames() {
+    let (mut keys, mut inexact) = (0, 0);
+    for seed in 0..200 {
+        let mut cluster = Cluster::new(seed);
+        let mut story: Vec<String> = (0..cluster.rng.usize(5..60)).map(|_| cluster.step()).collect();
+        (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
+        (0..SITES).for_each(|site| cluster.seal(site));
+        let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
+        let (mut merged, mut replayed) = (copy_of(one), copy_of(one));
+        merged.merge(other.snapshot()).unwrap();
+        assert!(merged.knows(&one.version()) && merged.knows(&other.version()));
+        assert_eq!((merged.version().of(merged.id()), merged.take_frames().count()), (1, 0));
+        let frames = cluster
+            .sites
+            .iter()
+            .flat_map(|site| &site.log)
+            .map(|bytes| Frame::from_bytes(bytes.clone()).unwrap());
+        let frames: Vec<_> = frames.filter(|frame| other.version().of(frame.life) >= frame.last).collect();
+        while frames.iter().filter(|frame| replayed.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0
+        {
+        }
+        let (merged, replayed) = (merged.dump(), replayed.dump());
+        for name in merged.keys().chain(replayed.keys()) {
+            let (key, is_same) = (String::from_utf8_lossy(name), merged.get(name) == replayed.get(name));
+            (keys, inexact) = (keys + 1, inexact + u32::from(!is_same));
+            let [ours, theirs] = [merged.get(name), replayed.get(name)];
+            // The same holds for a sketch that a flush has removed.
+            let is_close = without_sums(ours) == without_sums(theirs)
+                || ours.is_some_and(|dump| dump.contains("Sketch"))
+                    && story.iter().any(|line| line.contains("FLUSHALL"));
+            let is_right = is_same || is_close && may_remove_a_sum(&story, &key);
+            assert!(is_right, "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}", story.join("\n"));
+        }
+    }
+    assert!(inexact < keys / 50, "{inexact} of {keys}");
+}

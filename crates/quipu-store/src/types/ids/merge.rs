@@ -1,0 +1,35 @@
+//! Merging the ids of two snapshots.
+
+use super::{Ids, Part, Steps};
+use crate::lives::{Dot, Lives, Sides};
+use crate::scalar::mark;
+
+impl Ids {
+    /// Returns the ids that follow from the changes of both stores. An id that both have counted counts once.
+    pub(crate) fn merged(&self, other: &Self, sides: &Sides, (lives, seed): (&Lives, u64)) -> Self {
+        let (mut all, none) = (Self::new(seed), Steps::new());
+        let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
+        for (id, _) in self.table.iter().chain(new) {
+            let [ours, theirs] = [self, other].map(|ids| ids.table.get(id).unwrap_or(&none));
+            let steps = sides.merge(ours, theirs, |step| step.dot);
+            if !steps.is_empty() {
+                all.add(id, &steps);
+            }
+        }
+        self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
+        // Each store can have united old exclusions in its own way, so only one of them supplies those that both know.
+        let new = other.excluded.iter().filter(|(dot, _)| !sides.ours.has(**dot));
+        for (dot, by) in self.excluded.iter().chain(new) {
+            if !all.is_removed(*dot) {
+                all.add_excluded(*dot, *by);
+            }
+        }
+        for cell in all.several.clone() {
+            let steps = all.table.at(cell).into_iter().flat_map(|(_, steps)| steps);
+            let name = |dot: &Dot| (lives.id(dot.life()), dot.number());
+            let first = steps.map(|step| step.dot).min_by_key(name);
+            all.exclude(cell, first);
+        }
+        all
+    }
+}
