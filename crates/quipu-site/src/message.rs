@@ -101,7 +101,7 @@ pub enum Message<'a> {
 /// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Reports, which go first.
+    /// Reports and clock readings, which go first.
     Heartbeat = 0,
     /// Requests to homes, and all messages without a class of their own.
     Request = 1,
@@ -118,7 +118,7 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            [0, ..] => Self::Heartbeat,
+            [0 | 15, ..] => Self::Heartbeat,
             [1..=4, ..] => Self::Data,
             [5, ..] => Self::PubSub,
             _ => Self::Request,
@@ -236,6 +236,7 @@ mod tests {
         let (life, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
         for (message, class) in [
             (Message::Report { life, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
+            (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
             (Message::CopyHead(bytes), Class::Data),
             (Message::CopyPiece(bytes), Class::Data),
