@@ -3,6 +3,8 @@
 //! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on the load of
 //! the machine, and include every loop, copy and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
 
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
 mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -64,7 +64,7 @@ impl Authors {
         }
         match self.index.get_mut() {
             Some(index) if !is_shared && !index.shared.contains(&id) => {
-                index.dots.extend([key(life, number)])
+                index.dots.extend([key(life, number)]);
             }
             Some(_) => self.drop_index(),
             None => {}

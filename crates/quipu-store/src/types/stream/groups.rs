@@ -332,7 +332,9 @@ impl Stream {
             }
             GroupChange::Acknowledge(ids) => self.groups.change_named(name, |named| {
                 for group in named {
-                    ids.iter().for_each(|id| group.pending.acknowledge(*id, author));
+                    for id in ids {
+                        group.pending.acknowledge(*id, author);
+                    }
                 }
             }),
             GroupChange::Leave(consumer) => self.groups.change_named(name, |named| {
