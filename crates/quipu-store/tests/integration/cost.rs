@@ -200,9 +200,9 @@ fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
 #[inline(never)]
 fn measured(depth: usize, work: Work<'_>) {
     if depth == 0 {
-        work()
+        work();
     } else {
-        measured(depth - 1, work)
+        measured(depth - 1, work);
     }
     // Otherwise the calls become jumps.
     std::hint::black_box(work);

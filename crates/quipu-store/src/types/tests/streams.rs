@@ -363,7 +363,9 @@ fn exchange(stores: &mut [Store; 2]) {
 fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
     let mut stores = pair();
     let all: Vec<_> = (1..200).map(|ms| format!("{ms}-1")).collect();
-    all.iter().for_each(|id| _ = say(&mut stores[0], &format!("XADD x {id} f v")));
+    for id in &all {
+        say(&mut stores[0], &format!("XADD x {id} f v"));
+    }
     say(&mut stores[0], "XREADGROUP GROUP g c STREAMS x >");
     exchange(&mut stores);
     for store in &mut stores {
