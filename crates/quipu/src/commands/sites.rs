@@ -155,7 +155,7 @@ impl HomeCommand {
                 return Err(Exit::usage(problem.replace("add FORCE", "add --force")));
             }
             // A home with a full disk does not read its links, but still serves clients.
-            if !self.access.at_home()?.is_some_and(|home| home.call(words).is_ok()) {
+            if self.access.at_home()?.is_none_or(|home| home.call(words).is_err()) {
                 return Err(Exit::usage(format!(
                     "the home does not answer {}: if it is lost, add --force; its latest decisions may then be made twice",
                     self.access.server.server
@@ -249,18 +249,13 @@ impl Access {
     }
 
     fn call(&self, words: &[&str]) -> std::io::Result<Vec<String>> {
-        match &self.cacert {
-            Some(authorities) => {
-                let identity = self.cert.as_deref().zip(self.key.as_deref());
-                let stream = connect(&self.server.server, authorities, identity);
-                stream.and_then(|stream| self.talk(Connection::new(stream), words))
-            }
-            None => {
-                let connection = Connection::open(&self.server.server)?;
-                connection.set_patience(REPLY_TIMEOUT)?;
-                self.talk(connection, words)
-            }
+        if let Some(authorities) = &self.cacert {
+            let identity = self.cert.as_deref().zip(self.key.as_deref());
+            return self.talk(Connection::new(connect(&self.server.server, authorities, identity)?), words);
         }
+        let connection = Connection::open(&self.server.server)?;
+        connection.set_patience(REPLY_TIMEOUT)?;
+        self.talk(connection, words)
     }
 
     fn talk<S: Read + Write>(
