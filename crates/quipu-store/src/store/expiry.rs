@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde_bytes::Bytes;
 
+use super::stock::is_stock;
 use super::{Store, borrowed};
 use crate::change::{Change, FreedSteps, Target};
 use crate::content::Content;
@@ -169,6 +170,10 @@ impl Store {
     /// Removes the hidden values of a key that were written since a time, and the deadlines that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.object(key) else { return };
+        // An absent site could bring the older pieces back, without the newer sales.
+        if since > 0 && is_stock(object) {
+            return;
+        }
         let Some(keeps) = self.kept(object, since, until) else { return };
         let until = object.passed(until);
         let marks = object.deadlines.marks_after(until);

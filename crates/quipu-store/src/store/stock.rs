@@ -18,7 +18,9 @@ use super::Store;
 use crate::commands::{Failure, RESERVED};
 use crate::lean;
 use crate::number::{Number, parse_integer};
+use crate::object::Object;
 use crate::times::interval;
+use crate::types::Fields;
 
 /// The first format with generations.
 const GENERATIONS: u8 = 6;
@@ -316,6 +318,13 @@ impl Store {
             |site: &String| !site.is_empty() && !site.starts_with('\0') && site != self.id().node.as_str();
         members.chain(self.linked_sites().cloned()).filter(is_other)
     }
+}
+
+/// Returns true if a key has parts of a stock, shown or expired.
+pub(super) fn is_stock(object: &Object) -> bool {
+    let all = std::iter::once(object).chain(object.expired.iter().map(|expired| &expired.content));
+    let mut counters = all.filter_map(Object::part::<Fields>).flat_map(Fields::counters);
+    counters.any(|(field, _)| std::str::from_utf8(field).is_ok_and(|field| part_of(field, 0).is_some()))
 }
 
 fn name_of(site: &str, folder: u64, generation: &str) -> String {

@@ -1,6 +1,6 @@
 //! Stocks that two sites change at the same time.
 
-use super::{BEGIN, FORMAT, Replies, Reply, Sites, lines};
+use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store, lines};
 
 /// Returns two linked sites, of which the first has ten pieces.
 fn shops() -> Sites {
@@ -206,4 +206,28 @@ fn no_mix_of_removals_and_deadlines_makes_pieces() {
             "seed {seed}: {sold} sold, {left} left of {added:?}"
         );
     }
+}
+
+/// The absent site knows the pieces, but not the sale.
+#[test]
+fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
+    let mut sites = shops();
+    sites.call(0, "QUIPU.STOCK GIVE k 5 b");
+    sites.call(0, "PEXPIRE k 5000");
+    sites.heal();
+    let (id, source) = (ReplicaId::new(NodeName::new("c"), 1), &sites.stores[0]);
+    let mut absent = Store::restore(id, 7, &source.copy_head()).unwrap();
+    absent.add_piece(&source.copy_piece(Cursor::default(), 1000).0).unwrap();
+    absent.execute(&[b"PERSIST", b"k"], &mut Replies::default());
+    sites.stores[1].set_time(BEGIN + 2000);
+    sites.call(1, "QUIPU.STOCK TAKE k 5");
+    sites.heal();
+    for store in &mut sites.stores {
+        store.set_time(BEGIN + 9000);
+        store.expire(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
+    }
+    for frame in absent.take_frames() {
+        sites.on_the_way.iter_mut().for_each(|frames| frames.push(frame.bytes.clone()));
+    }
+    assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
 }
