@@ -26,9 +26,11 @@ const FORMAT: u8 = 6;
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
 
-/// Longest time for which a site waits for another one's clock, in milliseconds: without a link, and with one.
+/// Longest time for which a site waits for another one's clock, in milliseconds: without a link, with one, and after a reading
+/// that is either very late or from a clock that is far behind.
 const LINK_TIMEOUT: u64 = 2000;
 const READING_TIMEOUT: u64 = 5000;
+const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
 /// Most changes of the clock's state that wait for the operator's log.
 const MAX_EVENTS: usize = 8;
@@ -284,7 +286,11 @@ impl Site {
         let (is_loading, is_alone) = (self.is_loading(), self.others().is_empty());
         let is_linked = self.peers().any(|(_, peer)| peer.is_linked());
         let (Some(rule), Some(since)) = (&mut self.clock.rule, &mut self.clock.unverified) else { return };
-        let timeout = if is_linked { READING_TIMEOUT } else { LINK_TIMEOUT };
+        let timeout = match is_linked {
+            true if self.clock.links.values().any(|link| link.heard.is_some()) => ROUND_TRIP_TIMEOUT,
+            true => READING_TIMEOUT,
+            false => LINK_TIMEOUT,
+        };
         if !rule.peers.is_empty() {
             self.clock.unverified = None;
         } else if is_loading {

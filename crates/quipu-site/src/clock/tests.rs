@@ -231,6 +231,18 @@ fn a_site_that_restarts_waits_for_another_clock() {
 }
 
 #[test]
+fn a_site_whose_clock_seems_ahead_waits_for_a_slow_round_trip() {
+    let mut cluster = Cluster::of(&[0, 0]);
+    cluster.delay = 4000;
+    cluster.restart(0, HOUR);
+    cluster.link(0);
+    cluster.pass(7000);
+    assert!(cluster.hosts[0].site.is_clock_unverified());
+    cluster.pass(3000);
+    cluster.expect(0, &[0]);
+}
+
+#[test]
 fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
     let mut cluster = Cluster::of(&[0, 0]);
     cluster.restart(0, 0);
