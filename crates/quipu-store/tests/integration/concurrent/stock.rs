@@ -183,7 +183,9 @@ fn no_mix_of_removals_and_deadlines_makes_pieces() {
                 11 | 12 => format!("PEXPIRE k {}", 300 * count),
                 _ => {
                     sites.heal();
-                    added.iter_mut().for_each(|(_, known, _)| *known = [true; 2]);
+                    for (_, known, _) in &mut added {
+                        *known = [true; 2];
+                    }
                     continue;
                 }
             };
@@ -192,7 +194,9 @@ fn no_mix_of_removals_and_deadlines_makes_pieces() {
             match replies.take()[..] {
                 [Reply::Integer(_)] if line.contains("TAKE") => sold += count,
                 [Reply::Integer(1)] if line == "DEL k" => {
-                    added.iter_mut().for_each(|(_, known, is_removed)| *is_removed |= known[site]);
+                    for (_, known, is_removed) in &mut added {
+                        *is_removed |= known[site];
+                    }
                 }
                 _ => {}
             }
