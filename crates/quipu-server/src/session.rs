@@ -162,9 +162,8 @@ impl Session {
             || server.is_backlogged.get()
             || server.site.is_clock_unverified())
             && server.is_paused(self, command)
+            || server.congestion.is_any() && server.throttles(self, command, words)
         {
-            return After::Retry;
-        } else if server.congestion.is_any() && server.throttles(self, command, words) {
             return After::Retry;
         } else if self.transaction.is_open() && !command.is(commands::AT_ONCE) {
             match self.transaction.push(command, words) {

@@ -31,7 +31,7 @@ struct Queue {
 /// The queues of one link.
 #[derive(Default)]
 pub(super) struct Queues {
-    queues: [Queue; Class::COUNT],
+    by_class: [Queue; Class::COUNT],
     /// The index in [`SHARING`] of the class whose turn is next.
     turn: usize,
     /// True if the other end does not know chunks.
@@ -48,7 +48,7 @@ impl Queues {
     }
 
     pub(super) fn push(&mut self, class: Class, message: Vec<u8>) {
-        let queue = &mut self.queues[class as usize];
+        let queue = &mut self.by_class[class as usize];
         queue.memory += memory_of(&message);
         queue.small += small_memory_of(&message);
         queue.messages.push_back(message);
@@ -56,26 +56,26 @@ impl Queues {
 
     /// Returns true if messages of a class wait to be sent.
     pub(super) fn has(&self, class: Class) -> bool {
-        !self.queues[class as usize].messages.is_empty()
+        !self.by_class[class as usize].messages.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.queues.iter().all(|queue| queue.messages.is_empty())
+        self.by_class.iter().all(|queue| queue.messages.is_empty())
     }
 
     /// Returns the memory of a class, in bytes.
     pub(super) const fn memory_of(&self, class: Class) -> usize {
-        self.queues[class as usize].memory
+        self.by_class[class as usize].memory
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.queues.iter().map(|queue| queue.memory).sum()
+        self.by_class.iter().map(|queue| queue.memory).sum()
     }
 
     /// Returns the memory of the messages of at most one chunk, except Pub/Sub.
     pub(super) fn small_memory(&self) -> usize {
         [Class::Heartbeat, Class::Request, Class::Data]
-            .map(|class| self.queues[class as usize].small)
+            .map(|class| self.by_class[class as usize].small)
             .iter()
             .sum()
     }
@@ -105,7 +105,7 @@ impl Queues {
     /// Frees the Pub/Sub messages before a position of the link.
     pub(super) fn acknowledge(&mut self, received: u64) {
         while let Some((_, message)) = self.unacked.pop_front_if(|(end, _)| *end <= received) {
-            self.queues[Class::PubSub as usize].memory -= memory_of(&message);
+            self.by_class[Class::PubSub as usize].memory -= memory_of(&message);
         }
         if self.unacked.is_empty() {
             self.unacked.shrink_to(64);
@@ -115,12 +115,12 @@ impl Queues {
     /// Returns the Pub/Sub messages that the other end has not acknowledged.
     pub(super) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
         let sent = self.unacked.iter().map(|(_, message)| message);
-        sent.chain(&self.queues[Class::PubSub as usize].messages).map(Vec::as_slice)
+        sent.chain(&self.by_class[Class::PubSub as usize].messages).map(Vec::as_slice)
     }
 
     /// Appends the next message or chunk of a class.
     fn append(&mut self, class: Class, batch: Vec<u8>, position: u64) -> io::Result<Vec<u8>> {
-        let queue = &mut self.queues[class as usize];
+        let queue = &mut self.by_class[class as usize];
         let Some(message) = queue.messages.front() else { return Ok(batch) };
         let batch = if self.sends_whole || message.len() <= CHUNK {
             frame(batch, message)?

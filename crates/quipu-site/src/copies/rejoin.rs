@@ -109,7 +109,7 @@ mod tests {
             for effect in out {
                 match effect {
                     Effect::Send(to, message) => {
-                        self.step(index(to), Input::Received(NAMES[at].into(), &message))
+                        self.step(index(to), Input::Received(NAMES[at].into(), &message));
                     }
                     Effect::Unlink(name, reason) => {
                         assert!(!reason.is_for_both, "{}", reason.text);

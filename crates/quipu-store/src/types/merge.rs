@@ -34,14 +34,14 @@ impl Parts {
                     all.restore(AnyCopy::Scores(merge_scalars(ours, theirs, sides)), &same, seed);
                 }
                 Kind::Set => {
-                    *all.get_mut(seed) = merge_sets(self.get_mut(seed), other.get_mut(seed), sides, seed)
+                    *all.get_mut(seed) = merge_sets(self.get_mut(seed), other.get_mut(seed), sides, seed);
                 }
                 Kind::Sketch => {
-                    *all.get_mut(seed) = self.get_mut::<Shares>(seed).merged(other.get_mut(seed), sides)
+                    *all.get_mut(seed) = self.get_mut::<Shares>(seed).merged(other.get_mut(seed), sides);
                 }
                 Kind::List => {
                     *all.get_mut::<List>(seed) =
-                        self.get_mut::<List>(seed).merged(other.get_mut::<List>(seed), sides)
+                        self.get_mut::<List>(seed).merged(other.get_mut::<List>(seed), sides);
                 }
                 Kind::Ids => {
                     *all.get_mut(seed) =

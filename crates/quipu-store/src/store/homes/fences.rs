@@ -91,7 +91,9 @@ impl Fences {
     pub(super) fn merge(&mut self, other: Self) {
         self.old_epoch = self.old_epoch.max(other.old_epoch);
         for (life, series) in other.series {
-            series.into_iter().for_each(|(from, token)| self.add(life, from, token));
+            for (from, token) in series {
+                self.add(life, from, token);
+            }
         }
     }
 
