@@ -259,8 +259,6 @@ fn invalid<'a>(problem: &str) -> Request<'a> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::Output;
-
     use super::*;
 
     fn words(buffer: &[u8]) -> Vec<Vec<u8>> {

@@ -112,7 +112,7 @@ pub(crate) async fn serve(server: Rc<Handle>) {
                     sleep(SILENCE).await;
                 }
             }
-            session = begin(&server, &log, was_down).await;
+            session = Box::pin(begin(&server, &log, was_down)).await;
             was_down = true;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over.get()) {
             session.spawn(&server, carry_out(Rc::clone(&server), Rc::clone(session), ask));

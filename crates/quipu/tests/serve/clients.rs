@@ -89,7 +89,9 @@ fn no_touch_leaves_the_frequency_of_keys_unchanged() {
     let mut client = site.client();
     client.expect(&[("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"), ("SET k v", "+OK")]);
     let mut frequency_after = |commands: &[&str]| {
-        commands.iter().for_each(|command| assert!(!client.call(command).starts_with('-')));
+        for command in commands {
+            assert!(!client.call(command).starts_with('-'));
+        }
         client.call("OBJECT FREQ k")[1..].parse::<u32>().unwrap()
     };
     let first = frequency_after(&[]);
