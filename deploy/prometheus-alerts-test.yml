@@ -140,7 +140,16 @@ tests:
         values: 0 0 1
       - series: quipu_clients_evicted_total{instance="tokyo"}
         values: 4 4 4
+      - series: quipu_pubsub_dropped_total{instance="tokyo"}
+        values: 0 0 9
     alert_rule_test:
+      - eval_time: 2m
+        alertname: QuipuMessagesDropped
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: tokyo }
+            exp_annotations:
+              summary: tokyo drops published messages
+              description: A subscriber or a link is too slow, or a link is down. The subscribers that missed messages are disconnected.
       - eval_time: 2m
         alertname: QuipuDiskErrors
         exp_alerts:

@@ -103,6 +103,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects connections"
           description: The number of clients exceeds --maxclients or the limit on open files.
+      - alert: QuipuMessagesDropped
+        expr: increase(quipu_pubsub_dropped_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} drops published messages"
+          description: A subscriber or a link is too slow, or a link is down. The subscribers that missed messages are disconnected.
       - alert: QuipuClientsDisconnected
         expr: increase(quipu_clients_evicted_total[5m]) > 0 or increase(quipu_output_limit_disconnections_total[5m]) > 0
         labels: { severity: warning }
