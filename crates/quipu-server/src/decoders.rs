@@ -7,6 +7,7 @@ use quipu_site::{Hello, Message, Waiting};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, lean};
 use serde_bytes::Bytes;
 
+use crate::link::feed_signals;
 use crate::resp::{Request, Writer, parse};
 
 /// The sender of bytes.
@@ -43,6 +44,7 @@ pub fn feed(source: Source, bytes: &[u8]) {
             }
             site.check();
             let _ = Hello::decode(bytes);
+            feed_signals(bytes);
         }
         Source::File => feed_file(bytes),
     }

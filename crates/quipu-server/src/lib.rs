@@ -57,7 +57,8 @@
 //! - `channels.rs`, `subscribers.rs`: publish and subscribe. `events.rs`: keyspace notifications. `monitor.rs`: `MONITOR`.
 //!   `tracking.rs`: `CLIENT TRACKING`.
 //! - `http/`: JSON over HTTP.
-//! - `homes.rs`: commands that another site runs. `queues.rs`: the keys that clients wait for. `ranges/`: keys that are spread over servers.
+//! - `homes.rs`: commands that another site runs. `home_watch.rs`: the state of homes, for the operator. `queues.rs`: the keys that
+//!   clients wait for. `ranges/`: keys that are spread over servers. `journal/`: the shared log in NATS.
 //! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes copies.
 //!   `recovery.rs`, `files.rs`: the start from the data folder, and its files.
 //! - `link.rs`, `hello.rs`, `transfer.rs`: links between sites. `reports.rs`: their problems, and those

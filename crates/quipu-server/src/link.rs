@@ -10,6 +10,7 @@
 
 mod chunks;
 mod feed;
+mod fuzzing;
 mod missed;
 mod publishing;
 mod queues;
@@ -48,6 +49,7 @@ use crate::transfer::{SILENCE, frame, patiently, receive, send};
 use traffic::{Batch, read_all, write_all};
 
 pub(crate) use feed::Feed;
+pub(crate) use fuzzing::feed_signals;
 pub(crate) use publishing::{Congestion, wait_for_room};
 pub(crate) use state::{EndedLink, Link, close_all};
 

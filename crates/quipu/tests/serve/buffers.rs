@@ -30,7 +30,7 @@ fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
     assert_eq!(client.rest(), "+PONG\\r\\n");
     site.until_reported("after `mget`: its output exceeds client-output-buffer-limit");
     assert_eq!(site.info("client_output_buffer_limit_disconnections"), 1);
-    assert!(site.metric("quipu_output_limit_disconnections_total") > 0.0);
+    assert_eq!(site.metric("quipu_output_limit_disconnections_total"), 1);
     // The limit is on waiting replies, not on their sum.
     assert_eq!(other.pipeline(&vec!["GET big".to_owned(); 5]).len(), 5);
     other.expect(&[("EXISTS after", ":0")]);

@@ -43,7 +43,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     fs::write(site.folder.0.join("fail"), "").unwrap();
     site.client().expect(&[("INCR n", ":1")]);
     site.until_reported("fsync of the write-ahead log failed");
-    assert!(site.metric("quipu_disk_errors_total") >= 1.0);
+    assert!(site.metric("quipu_disk_errors_total") >= 1);
     site.kill();
     site.restart();
     site.client().expect(&[("GET n", "\"1\"")]);

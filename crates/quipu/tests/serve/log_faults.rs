@@ -123,7 +123,7 @@ fn a_silent_connection_is_reported_and_replaced() {
         until_info(site, "shared_log_problem:the shared log is down: no answer from NATS for 5 seconds");
         until_info(site, "shared_log:link=down");
         site.until_reported("link to log: no answer from NATS");
-        assert!(site.metric("quipu_shared_log_failures_total") > 0.0);
+        assert!(site.metric("quipu_shared_log_failures_total") > 0);
     }
     assert!(sites[1].ask("GET /ready", "", 503).to_string().contains("no answer from NATS"));
     proxy.cut();

@@ -121,7 +121,7 @@ impl Site {
     }
 
     /// Returns the value of a metric. `name` includes the labels, if there are any.
-    fn metric(&self, name: &str) -> f64 {
+    fn metric(&self, name: &str) -> u64 {
         let mut scraper = self.client();
         scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
         let text = scraper.rest().replace("\\\"", "\"");

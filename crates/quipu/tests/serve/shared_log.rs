@@ -274,7 +274,7 @@ fn a_burst_of_messages_reaches_a_read_replica() {
     let nats = Nats::start();
     let (_proxy, [paris, reader]) = with_replica(&nats, true);
     check_burst(paris.client(), reader.client());
-    assert!(paris.metric("quipu_pubsub_dropped_total") < 1.0);
+    assert_eq!(paris.metric("quipu_pubsub_dropped_total"), 0);
 }
 
 #[test]
@@ -316,10 +316,10 @@ fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
         cut.client().until("INFO replication", |info| info.contains("shared_log:link=down"));
         paris.client().call("PUBLISH news lost");
         if is_site_behind {
-            wait_for("the metric", || (paris.metric("quipu_pubsub_dropped_total") > 0.0).then_some(()));
+            wait_for("the metric", || (paris.metric("quipu_pubsub_dropped_total") > 0).then_some(()));
         }
         proxy.heal();
         assert_eq!(subscriber.rest(), "");
-        assert!(cut.metric("quipu_pubsub_dropped_total") > 0.0);
+        assert!(cut.metric("quipu_pubsub_dropped_total") > 0);
     }
 }

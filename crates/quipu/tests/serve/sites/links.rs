@@ -51,13 +51,6 @@ fn command(words: &[&str]) -> Vec<u8> {
     format!("*{}\r\n{}", words.len(), bulks.concat()).into_bytes()
 }
 
-fn metric(site: &Site, name: &str) -> u64 {
-    let mut client = site.client();
-    client.send(b"GET /metrics HTTP/1.1\r\n\r\n");
-    let text = client.rest();
-    text.split("\\n").find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
-}
-
 #[test]
 fn a_burst_of_messages_arrives_completely_and_in_order() {
     let pair = Pair::start("");
@@ -87,8 +80,8 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     assert!(calls.contains("cmdstat_eval:calls=2,") && calls.contains("cmdstat_publish:calls=1,"), "{calls}");
     pair.limit(u32::MAX);
     assert_eq!([plain.reply(), script.reply(), transaction.reply()], [":1", ":1", "*[:1]"]);
-    assert_eq!(metric(&pair.paris, "quipu_keys_evicted_total"), 0);
-    assert_eq!(metric(&pair.paris, "quipu_pubsub_dropped_total"), 0);
+    assert_eq!(pair.paris.metric("quipu_keys_evicted_total"), 0);
+    assert_eq!(pair.paris.metric("quipu_pubsub_dropped_total"), 0);
 }
 
 #[test]
@@ -100,14 +93,14 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
     served.reply();
     pair.cut();
     assert_eq!(served.rest(), "");
-    let before = metric(&pair.paris, "quipu_pubsub_dropped_total");
+    let before = pair.paris.metric("quipu_pubsub_dropped_total");
     paris.expect(&[("PUBLISH missing 1", ":0"), ("PUBLISH nobody 1", ":0")]);
-    assert_eq!(metric(&pair.paris, "quipu_pubsub_dropped_total"), before + 1);
+    assert_eq!(pair.paris.metric("quipu_pubsub_dropped_total"), before + 1);
     pair.heal();
     assert_eq!(missing.rest(), "");
     paris.until("PUBLISH idle 1", |reply| reply == ":1");
     assert_eq!(idle.reply(), "*[\"message\" \"idle\" \"1\"]");
-    assert_eq!(metric(&pair.tokyo, "quipu_pubsub_disconnected_total"), 2);
+    assert_eq!(pair.tokyo.metric("quipu_pubsub_disconnected_total"), 2);
 }
 
 #[test]
