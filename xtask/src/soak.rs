@@ -64,7 +64,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             break status;
         }
         for (name, site, samples) in &mut sites {
-            samples.push(sample(site.port, &data.join(&*name)).ok_or(format!("{name} does not answer"))?);
+            samples.push(sample(site.port, &data.join(*name)).ok_or(format!("{name} does not answer"))?);
         }
         if sites[0].2.len() % 60 == 0 {
             println!("soak: {} of {seconds} s", sites[0].2.len());
