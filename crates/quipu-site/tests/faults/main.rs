@@ -1,8 +1,8 @@
 //! Several sites with faulty networks, disks, clocks and operators. Nothing acknowledged is lost, nothing counts twice,
 //! and all sites end with the same content.
 //!
-//! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, and
-//! `QUIPU_SEED=7` runs one seed and prints its events. Each class of faults is a test.
+//! `QUIPU_SEEDS=10000 cargo test --package quipu-site --test faults class:: -- --nocapture` runs more seeds, from
+//! `QUIPU_FIRST_SEED` on, and `QUIPU_SEED=7` runs one seed and prints its events. Each class of faults is a test.
 
 mod batches;
 mod classes;
@@ -36,7 +36,8 @@ fn setting(name: &str) -> Option<String> {
 /// Runs the seeds of one class.
 fn search(test: &str, name: &str) {
     let number = |name| setting(name).and_then(|value| value.parse::<u64>().ok());
-    let seeds = number("QUIPU_SEED").map_or(1..=number("QUIPU_SEEDS").unwrap_or(SEEDS), |seed| seed..=seed);
+    let (first, count) = (number("QUIPU_FIRST_SEED").unwrap_or(1), number("QUIPU_SEEDS").unwrap_or(SEEDS));
+    let seeds = number("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1);
     let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
     let failed: Vec<_> =
         seeds.clone().filter_map(|seed| Some((seed, run(class, seed, None).err()?))).collect();
