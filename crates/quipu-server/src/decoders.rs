@@ -197,6 +197,7 @@ impl Site {
             | Message::Away { .. }
             | Message::Stuck
             | Message::Clock(_)
+            | Message::Diverged(_)
             | Message::Wants { .. }
             | Message::Gave { .. }
             | Message::Subscribers(_)

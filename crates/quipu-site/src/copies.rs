@@ -13,6 +13,8 @@ use crate::message::Message;
 use crate::peer::Sending;
 use crate::site::{CopyStep, Effect, Now, Reason};
 
+pub(crate) use rejoin::Rejoin;
+
 /// The copies in the data folder. Each is named after the position up to which it covers the log.
 #[derive(Default)]
 pub(crate) struct Copies {
@@ -34,6 +36,10 @@ pub(crate) struct Copies {
     flushes: u64,
     /// The content from before a snapshot that lacked a part of it, until the two are merged.
     pub(crate) unmerged: Option<Snapshot>,
+    /// True from then until the site serves clients again.
+    pub(crate) is_merging: bool,
+    /// The time since which only a merge can supply what this site lacks.
+    needs_merge: Option<u64>,
 }
 
 impl Copies {

@@ -35,6 +35,7 @@ impl Site {
         self.save_if_due(log, now, out);
         let others = self.others();
         self.tend_clock(&others);
+        self.tend_refusals(&others, now, out);
         if self.only_reads() {
             return self.tend_reader(&others, log, now, out);
         }

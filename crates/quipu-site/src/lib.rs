@@ -82,7 +82,7 @@ pub use clock::{ClockState, Reading};
 pub use homes::{HomeState, Place, SEVERAL};
 pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};
-pub use message::{Class, Hello, Message};
+pub use message::{Class, Divergence, Hello, Message};
 pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
 pub use site::{

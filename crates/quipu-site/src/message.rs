@@ -96,12 +96,27 @@ pub enum Message<'a> {
     Read(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
     /// The other site's clocks, twice a second. Since format 6.
     Clock(Reading),
+    /// The other site has refused a snapshot, and still lacks a part of it. This goes with every report. Since format 6.
+    Diverged(Divergence),
+}
+
+/// The state of a site that has refused a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Divergence {
+    /// The steady clock, as in the report.
+    pub(crate) sent: u64,
+    /// True if no member can supply what the site lacks.
+    pub(crate) needs_merge: bool,
+    /// True from the beginning of a merge until its result is saved.
+    pub(crate) is_merging: bool,
+    /// True if the receiver should send another snapshot, unless its log has what the site lacks.
+    pub(crate) wants_snapshot: bool,
 }
 
 /// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Reports and clock readings, which go first.
+    /// Reports and what goes with them. They go first.
     Heartbeat = 0,
     /// Requests to homes, and all messages without a class of their own.
     Request = 1,
@@ -118,7 +133,7 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            [0 | 15, ..] => Self::Heartbeat,
+            [0 | 15 | 16, ..] => Self::Heartbeat,
             [1..=4, ..] => Self::Data,
             [5, ..] => Self::PubSub,
             _ => Self::Request,
@@ -237,6 +252,7 @@ mod tests {
         for (message, class) in [
             (Message::Report { life, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
             (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
+            (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
             (Message::CopyHead(bytes), Class::Data),
             (Message::CopyPiece(bytes), Class::Data),

@@ -9,6 +9,7 @@ use quipu_store::{Cursor, Frame, OLDEST, Store, lean};
 use serde_bytes::Bytes;
 
 use crate::Site;
+use crate::copies::Rejoin;
 use crate::journal::ON_JOURNAL;
 use crate::log::Log;
 use crate::message::{Hello, Message};
@@ -48,7 +49,7 @@ pub struct Peer {
     reached: Option<(VersionVector, u64)>,
     heard: u64,
     /// The site's steady clock in the latest report that has arrived over this link.
-    arrived: u64,
+    pub(crate) arrived: u64,
     /// The site's clock. The site has hidden all keys with a deadline up to this time.
     pub(crate) time: u64,
     /// The site's version at that time.
@@ -72,6 +73,7 @@ pub struct Peer {
     read: u64,
     /// The copy that comes from the site.
     pub(crate) receiving: Option<Box<Store>>,
+    pub(crate) rejoin: Rejoin,
 }
 
 /// The state of a copy that a site receives.
@@ -130,11 +132,6 @@ impl Peer {
             self.reached = None;
         }
         self.needed.min(self.known)
-    }
-
-    /// Returns true if a snapshot is being sent to the site, or the site has not confirmed one yet.
-    pub(crate) fn awaits_copy(&self) -> bool {
-        !matches!(self.sending, Sending::Nothing) || !self.progress.version().includes(&self.copied)
     }
 
     /// Stops waiting for the site to confirm a snapshot, so that it gets another one if it still lacks changes.
@@ -209,7 +206,7 @@ impl Site {
         self.store.note_folder(name.as_str(), theirs.folder);
         let peer = self.peers.entry(name).or_default();
         (peer.is_linked, peer.life, peer.arrived) = (true, Some(theirs.life), 0);
-        peer.reads = newest;
+        (peer.reads, peer.rejoin) = (newest, Rejoin::new(ours == 0));
         peer.progress.reconnect();
         peer.is_on_journal = self.journal.is_some() && theirs.address.starts_with(ON_JOURNAL);
         if theirs.cluster == 0 && !peer.is_on_journal {
@@ -271,6 +268,7 @@ impl Site {
             arrived: peer.arrived,
         };
         out.push(Effect::Send(name, report.encode()));
+        self.send_divergence(name, now, out);
         if !self.send_frames(name, room, log, now, out) {
             return Ok(());
         }
@@ -415,6 +413,7 @@ impl Site {
                 out.push(Effect::Subscribers(name, numbers.collect()));
             }
             Message::Clock(reading) => self.hear_clock(name, reading),
+            Message::Diverged(state) => self.hear_divergence(name, state),
             Message::Read(keys) => self.store.note_read_elsewhere(&keys),
             Message::Lacks(key) if !self.is_loading() => self.store.write_out(key),
             Message::Lacks(_) => {}

@@ -412,7 +412,7 @@ impl Site {
 
     /// Lets clients use the content again.
     pub(crate) fn open_to_clients(&mut self) {
-        (self.target, self.refusal) = (None, None);
+        (self.target, self.refusal, self.copies.is_merging) = (None, None, false);
         self.introduce();
     }
 }

@@ -1,22 +1,79 @@
 //! Sites that each lack frames which the other's log no longer has, for example because they had forgotten each other.
 //!
-//! Each sends the other a snapshot, and neither snapshot can replace the receiver's content. One site, chosen by name, sets its own
-//! content aside, loads the snapshot as usual, and [merges](Store::merge) the two before it saves them. The other site ignores the
-//! first snapshot, and later gets the merged one. A crash before the merge is saved leaves the old content in the data directory.
+//! Each sends the other a snapshot, and each refuses it, because it lacks a part of the own content. That is no reason to merge yet:
+//! a site that joins gets snapshots of different ages, and a third site can have the missing frames. A site *needs a merge* only if all
+//! its members are linked, and it has refused a snapshot of every site that has something of what it lacks.
+//!
+//! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own content aside, loads the
+//! snapshot as usual, and [merges](Store::merge) the two before it saves them. The other sites then get the merged snapshot. A crash
+//! before the merge is saved leaves the old content in the data directory.
 
-use quipu_crdt::{NodeName, VersionVector};
+use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::Store;
 
 use crate::Site;
 use crate::log::Log;
-use crate::peer::Peer;
+use crate::message::{Divergence, Message};
+use crate::peer::{Peer, Sending};
 use crate::site::{Effect, Now, Reason};
 
 /// The first format whose releases merge snapshots.
 const MERGES: u8 = 6;
 
+/// Time for which a site must need a merge before it asks for one, in milliseconds. It hears of the other such sites meanwhile.
+const MERGE_DELAY: u64 = 1000;
+
+/// Time for which a [`Divergence`] is valid, in milliseconds of the reports of its sender.
+const DIVERGENCE_TTL: u64 = 1000;
+
+/// The refusals of snapshots on one link.
+#[derive(Default)]
+pub(crate) struct Rejoin {
+    /// True if the next snapshot comes because this site was empty, whatever the log of the sender has.
+    is_joining: bool,
+    /// The peer's latest snapshot, if this site has refused it and still lacks a part of it.
+    refused: Option<Refused>,
+    /// The latest state that the peer has sent.
+    theirs: Divergence,
+}
+
+/// A snapshot that lacked a part of this site's content.
+struct Refused {
+    /// The version of the snapshot.
+    target: VersionVector,
+    /// The number of its changes that this site lacked at the latest tick.
+    lacked: u64,
+    /// This site's version at the refusal, or `None` once another snapshot is worth a try.
+    ours: Option<VersionVector>,
+}
+
+impl Rejoin {
+    pub(crate) fn new(is_joining: bool) -> Self {
+        Self { is_joining, ..Self::default() }
+    }
+}
+
+impl Peer {
+    /// Returns the refused snapshot of a linked site.
+    fn refused(&self) -> Option<&Refused> {
+        self.rejoin.refused.as_ref().filter(|_| self.is_linked())
+    }
+
+    /// Returns true if neither the site's log nor its snapshot has what this site needs.
+    fn is_diverged(&self) -> bool {
+        self.refused().is_some_and(|refused| refused.ours.is_some())
+    }
+
+    /// Returns the current state of a linked site.
+    fn divergence(&self) -> Divergence {
+        let theirs = self.rejoin.theirs;
+        let is_current = self.is_linked() && self.arrived <= theirs.sent.saturating_add(DIVERGENCE_TTL);
+        if is_current { theirs } else { Divergence::default() }
+    }
+}
+
 impl Site {
-    /// Uses a complete snapshot from a linked site, in place of the content or beside it.
+    /// Uses a complete snapshot from a linked site, in place of the content or beside it, or refuses it.
     pub(super) fn accept_copy(
         &mut self,
         name: NodeName,
@@ -25,37 +82,120 @@ impl Site {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
-        let is_merging = self.copies.unmerged.is_some();
-        let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
-        let can_merge = self.settings.format >= MERGES && self.journal.is_none() && is_valid && !is_merging;
-        // Two merges would give two versions, which would have to be merged again.
-        let is_their_turn = name > self.name() && self.peer(name).is_some_and(|peer| peer.reads() >= MERGES);
-        if self.replace_store(copy, target, can_merge && !is_their_turn, log, now) {
-            if !is_merging && self.copies.unmerged.is_some() {
-                out.push(Effect::Tell(
-                    name,
-                    "both sites have writes that no log has any more: merging".into(),
-                ));
+        let may_merge = self.merge_partner(now) == Some(name);
+        let can_wait = self.merges_with(name);
+        let Some(peer) = self.peers.get_mut(&name) else { return Ok(()) };
+        let is_joining = std::mem::take(&mut peer.rejoin.is_joining);
+        peer.rejoin.refused = None;
+        let had_unmerged = self.copies.unmerged.is_some();
+        if self.replace_store(copy, target.clone(), may_merge, log, now) {
+            if !had_unmerged && self.copies.unmerged.is_some() {
+                self.copies.is_merging = true;
+                let text = "both sites have writes that no log has any more: merging";
+                out.push(Effect::Tell(name, text.into()));
             }
+            // The earlier refusals were about other content.
+            let refusals = self.peers.values_mut().filter_map(|peer| peer.rejoin.refused.as_mut());
+            refusals.for_each(|refused| refused.ours = None);
             self.peers.entry(name).and_modify(Peer::forget_copy);
+            self.copies.needs_merge = None;
             self.copies.replace();
             self.save_if_due(log, now, out);
-        } else if is_merging {
-            let text = "snapshot refused: this site is still merging another one".to_owned();
-            return Err(Reason { text, is_for_both: false });
-        } else if !can_merge {
+            return Ok(());
+        }
+        // Incomplete content cannot be merged.
+        let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
+        if !(can_wait && (is_valid || is_joining || self.copies.is_merging)) {
             return Err(Reason::for_both(format!(
                 "this site and {name} each lack changes that the other's log no longer has: start one with an empty data \
                  directory and --peer"
             )));
-        } else if !self.peer(name).is_some_and(Peer::awaits_copy) {
-            self.fill(
-                name,
-                &format!("{name} receives a full snapshot, to merge it with its own content"),
-                out,
-            );
         }
+        let ours = (!is_joining && !self.is_loading()).then(|| self.store.version());
+        let refused = Refused { target, lacked: 0, ours };
+        self.peers.entry(name).and_modify(|peer| peer.rejoin.refused = Some(refused));
         Ok(())
+    }
+
+    /// Returns true if this site and a peer can agree on a merge.
+    fn merges_with(&self, name: NodeName) -> bool {
+        self.settings.format >= MERGES
+            && self.journal.is_none()
+            && self.peer(name).is_some_and(|peer| peer.reads() >= MERGES)
+    }
+
+    /// Finds out whether only a merge can supply what the refused snapshots have. `others` are the other members.
+    pub(crate) fn tend_refusals(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
+        let since = self.copies.needs_merge.take();
+        if self.peers.values().all(|peer| peer.refused().is_none()) {
+            return;
+        }
+        let (version, mut has_progress) = (self.store.version(), false);
+        for peer in self.peers.values_mut() {
+            let Some(mut refused) = peer.rejoin.refused.take() else { continue };
+            let lacked = refused.target.iter().map(|(life, last)| last.saturating_sub(version.of(life)));
+            let lacked = lacked.fold(0, u64::saturating_add);
+            has_progress |= lacked < std::mem::replace(&mut refused.lacked, lacked);
+            refused.ours.take_if(|ours| peer.reported().includes(ours));
+            peer.rejoin.refused = Some(refused).filter(|_| lacked > 0);
+        }
+        let Some((name, _)) = self.peers().find(|(_, peer)| peer.is_diverged()) else { return };
+        if has_progress || self.is_loading() || self.peers.values().any(|peer| self.can_help(peer, &version))
+        {
+            return;
+        }
+        let absent = others.iter().find(|other| !self.peer(**other).is_some_and(Peer::is_linked));
+        if let Some(absent) = absent {
+            let text = format!(
+                "this site and {name} each lack changes that the other's log no longer has: start {absent}, which may have \
+                 them, or forget it to merge the snapshots"
+            );
+            out.push(Effect::Tell(name, text.into()));
+        } else {
+            self.copies.needs_merge = since.or(Some(now.steady));
+        }
+    }
+
+    /// Returns true if a peer's log or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
+    fn can_help(&self, peer: &Peer, version: &VersionVector) -> bool {
+        let mut changes = self.peers.values().filter_map(Peer::refused).flat_map(|one| one.target.iter());
+        let has_more = |(life, last): (_, u64)| last.min(peer.reported().of(life)) > version.of(life);
+        peer.is_linked() && !peer.is_diverged() && (peer.arrived == 0 || changes.any(has_more))
+    }
+
+    /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
+    /// have to be merged again.
+    fn merge_partner(&self, now: Now) -> Option<NodeName> {
+        self.copies.needs_merge.filter(|since| now.steady >= since + MERGE_DELAY)?;
+        let goes_first = |(name, peer): (NodeName, &Peer)| {
+            peer.divergence().is_merging || name > self.name() && peer.divergence().needs_merge
+        };
+        let partner = self.peers().find(|(_, peer)| peer.is_diverged() && peer.divergence().needs_merge);
+        partner.filter(|_| !self.peers().any(goes_first)).map(|(name, _)| name)
+    }
+
+    /// Tells a peer the state of this site, unless there is nothing to tell.
+    pub(crate) fn send_divergence(&self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
+        let Some(peer) = self.peer(name) else { return };
+        let (needs_merge, is_merging) = (self.copies.needs_merge.is_some(), self.copies.is_merging);
+        let wants_snapshot = peer.refused().is_some()
+            && !self.is_receiving_copy()
+            && (!peer.is_diverged() || self.merge_partner(now) == Some(name));
+        if (needs_merge || is_merging || wants_snapshot) && self.merges_with(name) {
+            let state = Divergence { sent: now.steady, needs_merge, is_merging, wants_snapshot };
+            out.push(Effect::Send(name, Message::Diverged(state).encode()));
+        }
+    }
+
+    pub(crate) fn hear_divergence(&mut self, name: NodeName, state: Divergence) {
+        let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.rejoin.theirs.sent <= state.sent)
+        else {
+            return;
+        };
+        peer.rejoin.theirs = state;
+        if state.wants_snapshot && matches!(peer.sending, Sending::Nothing) {
+            peer.forget_copy();
+        }
     }
 
     /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
@@ -78,121 +218,4 @@ impl Site {
 }
 
 #[cfg(test)]
-mod tests {
-    use quipu_store::{Replies, Reply};
-
-    use super::*;
-    use crate::copies::tests::site;
-    use crate::{CopyStep, Input, MemoryLog};
-
-    const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
-
-    /// Sites whose logs keep only what their members need.
-    struct Cluster {
-        sites: Vec<(Site, MemoryLog)>,
-        rng: fastrand::Rng,
-        now: u64,
-    }
-
-    impl Cluster {
-        fn call(&mut self, at: usize, line: &str) -> Reply {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let mut replies = Replies::default();
-            self.sites[at].0.store.execute(&words, &mut replies);
-            replies.take().remove(0)
-        }
-
-        fn step(&mut self, at: usize, input: Input<'_>) {
-            let ((site, log), mut out) = (&mut self.sites[at], Vec::new());
-            site.step(input, log, Now { wall: self.now, steady: self.now }, &mut out);
-            let index = |name: NodeName| NAMES.iter().position(|other| *other == name.as_str()).unwrap();
-            for effect in out {
-                match effect {
-                    Effect::Send(to, message) => {
-                        self.step(index(to), Input::Received(NAMES[at].into(), &message));
-                    }
-                    Effect::Unlink(name, reason) => {
-                        assert!(!reason.is_for_both, "{}", reason.text);
-                        self.unlink(at, index(name));
-                    }
-                    Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
-                    _ => {}
-                }
-            }
-        }
-
-        fn unlink(&mut self, one: usize, other: usize) {
-            self.step(one, Input::Unlinked(NAMES[other].into()));
-            self.step(other, Input::Unlinked(NAMES[one].into()));
-        }
-
-        /// Runs the sites for a while. Returns the number of increments that clients have made meanwhile.
-        fn run(&mut self, rounds: usize, are_linked: fn(usize, usize) -> bool, writes: bool) -> usize {
-            let (count, mut increments) = (self.sites.len(), 0);
-            for _ in 0..rounds * count {
-                self.now += 50;
-                let at = self.rng.usize(..count);
-                if writes && !self.sites[at].0.is_loading() {
-                    self.call(at, "INCR n");
-                    increments += 1;
-                }
-                self.step(at, Input::Tick);
-                (0..10).for_each(|_| self.step(at, Input::CopyRoom));
-                for other in (0..count).filter(|other| *other != at) {
-                    if !are_linked(at, other) {
-                        self.unlink(at, other);
-                        continue;
-                    }
-                    for (here, there) in [(at, other), (other, at)] {
-                        let hello = self.sites[there].0.hello(0, Vec::new());
-                        let site = &mut self.sites[here].0;
-                        assert!(
-                            site.peer(NAMES[there].into()).is_some_and(Peer::is_linked)
-                                || site.link(&hello).is_ok()
-                        );
-                    }
-                    self.step(at, Input::Room(NAMES[other].into(), 500));
-                }
-            }
-            increments
-        }
-    }
-
-    #[test]
-    fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
-        for seed in 0..6 {
-            let sites = NAMES[..2 + seed % 3].iter().map(|name| (site(name), MemoryLog::default()));
-            let mut cluster =
-                Cluster { sites: sites.collect(), rng: fastrand::Rng::with_seed(seed as u64), now: 1 };
-            let count = cluster.sites.len();
-            let mut increments = cluster.run(20, |_, _| true, true);
-            cluster.run(20, |_, _| true, false);
-            let halves = |one: usize, other: usize| one % 2 == other % 2;
-            increments += cluster.run(10, halves, true);
-            for at in 0..count {
-                for other in (0..count).filter(|other| !halves(at, *other)) {
-                    cluster.sites[at].0.forget(NAMES[other]).unwrap();
-                }
-                cluster.call(at, &format!("DEL paris{at}"));
-                cluster.call(at, &format!("SADD set {at}"));
-            }
-            cluster.run(20, halves, false);
-            for (_, log) in &mut cluster.sites {
-                *log = MemoryLog { begin: log.end(), frames: Vec::new() };
-            }
-            increments += cluster.run(150, |_, _| true, true);
-            cluster.run(100, |_, _| true, false);
-            for at in 0..count {
-                let site = &mut cluster.sites[at].0;
-                assert_eq!((site.is_loading(), site.members().len()), (false, count), "seed {seed}");
-                assert_eq!((site.store.has(b"paris0"), site.store.has(b"paris1")), (false, false));
-                assert_eq!(
-                    cluster.call(at, "GET n"),
-                    Reply::Bulk(increments.to_string().into()),
-                    "seed {seed}"
-                );
-                assert_eq!(cluster.call(at, "SCARD set"), Reply::Integer(count.try_into().unwrap()));
-            }
-        }
-    }
-}
+mod tests;

@@ -27,6 +27,13 @@ pub(crate) struct Class {
     pub(crate) journal: bool,
 }
 
+impl Class {
+    /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their logs.
+    pub(crate) const fn loses_folders(self) -> bool {
+        matches!(self.event, Event::Backup | Event::Damage)
+    }
+}
+
 /// The commands that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Clients {

@@ -346,6 +346,9 @@ impl World {
             Effect::DropLogBefore(position) => self.places[at].folder.drop_log_before(position),
             Effect::Tell(name, state) => {
                 self.has_merged |= state.ends_with("merging");
+                if self.has_merged && !self.class.loses_folders() {
+                    self.problem.get_or_insert(format!("s{at} merges snapshots although no log was lost"));
+                }
                 self.tell(|| format!("s{at} tells of {name}: {state}"));
             }
             Effect::Confirmed | Effect::Publish { .. } | Effect::Subscribers(..) => {}
@@ -424,7 +427,7 @@ impl World {
         for round in 0..300 {
             self.now += 200;
             // If both sites of a link lost what their folders had, only the operator can help.
-            let may_help = matches!(self.class.event, Event::Backup | Event::Damage) && round > 100;
+            let may_help = self.class.loses_folders() && round > 100;
             if let Some(at) = self.hopeless.take().filter(|_| may_help) {
                 self.stop(at);
                 self.lose_folder(at, Folder::default());

@@ -321,8 +321,11 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
             (&format!("SREM set {}", if other == "tokyo" { "gone" } else { "old" }), ":1"),
         ]);
         // The log of a new site begins after the snapshot that it has received.
-        heirs.push(Site::join(heir, site));
+        let heir = Site::join(heir, site);
         site.kill();
+        // Snapshots are not merged while a member may still have the frames.
+        heir.client().until(&format!("QUIPU.FORGET {}", site.name), |reply| reply == ":1");
+        heirs.push(heir);
     }
     heirs[1].stop();
     heirs[1].options = format!("--peer 127.0.0.1:{}", heirs[0].port);
