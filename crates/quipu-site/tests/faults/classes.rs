@@ -60,6 +60,8 @@ pub(crate) enum Event {
     Twin,
     /// A site is away for long, and the others forget it.
     Forget,
+    /// Two halves of the cluster are cut apart, and forget each other.
+    Split,
     /// A site joins.
     Join,
     /// A clock jumps, and connections are cut.
@@ -96,7 +98,7 @@ const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
 const JOURNAL: Class = Class { journal: true, ..CALM };
 
-pub(crate) const CLASSES: [Class; 35] = [
+pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
     Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
@@ -105,6 +107,7 @@ pub(crate) const CLASSES: [Class; 35] = [
     Class { name: "restored old folders", kills: true, event: Event::Backup, ..CALM },
     Class { name: "copied folders that run twice", kills: true, event: Event::Twin, ..CALM },
     Class { name: "long absence of a forgotten site", keeps: 10, event: Event::Forget, ..CALM },
+    Class { name: "halves that forget each other", sites: 4, keeps: 5, event: Event::Split, ..CALM },
     Class { name: "sites that join while others write", kills: true, event: Event::Join, ..CALM },
     Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
     Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
@@ -325,6 +328,7 @@ impl World {
             Event::Backup => self.restore(site),
             Event::Twin if self.places.len() < 5 => self.copy_folder(site),
             Event::Forget => self.leave_or_return(),
+            Event::Split => self.split_or_heal(),
             Event::Join if self.class.journal && self.rng.bool() => {
                 // The engine has its messages on disk, and sites may remove some.
                 self.now += 300_000;

@@ -20,6 +20,7 @@ mod restores;
 #[path = "../disk/simulated.rs"]
 #[expect(dead_code, reason = "the tests of folders need the rest")]
 mod simulated;
+mod splits;
 mod stock;
 mod stops;
 mod world;
@@ -84,6 +85,7 @@ mod class {
         backups: "restored old folders",
         twins: "copied folders that run twice",
         absence: "long absence of a forgotten site",
+        splits: "halves that forget each other",
         joins: "sites that join while others write",
         clocks: "clocks that jump, and partitions",
         wrong_clock: "a wrong clock at one of three sites",

@@ -183,7 +183,7 @@ impl World {
         }
         let mut opened = opened.expect("an empty folder is not damaged");
         opened.store.set_time(wall);
-        if self.class.event != Event::Forget {
+        if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.limit_recent(RECENT);
         }
         // An id must be remembered for longer than a copy takes, which is long here if a site waits for the engine.
@@ -346,7 +346,7 @@ impl World {
             Effect::DropLogBefore(position) => self.places[at].folder.drop_log_before(position),
             Effect::Tell(name, state) => {
                 self.has_merged |= state.ends_with("merging");
-                if self.has_merged && !self.class.loses_folders() {
+                if self.has_merged && !self.class.loses_folders() && self.class.event != Event::Split {
                     self.problem.get_or_insert(format!("s{at} merges snapshots although no log was lost"));
                 }
                 self.tell(|| format!("s{at} tells of {name}: {state}"));

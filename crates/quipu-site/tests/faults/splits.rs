@@ -1,0 +1,29 @@
+//! Halves of a cluster that forget each other. Once both have shortened their logs, only a merge of snapshots unites them.
+
+use crate::world::World;
+
+impl World {
+    /// Cuts the sites with even numbers off from the others, and lets each half forget the other one. Or ends the cut.
+    pub(crate) fn split_or_heal(&mut self) {
+        if !self.cuts.is_empty() {
+            if self.rng.u8(..3) == 0 {
+                self.cuts.clear();
+                self.tell(|| "the halves can reach each other".to_owned());
+            }
+            return;
+        }
+        let count = self.places.len();
+        if self.open_sites().len() < count {
+            return;
+        }
+        self.tell(|| "the halves forget each other".to_owned());
+        for site in 0..count {
+            for other in (0..count).filter(|other| other % 2 != site % 2) {
+                self.cuts.insert((site, other));
+                self.unlink(site, other);
+                self.site(site).forget(&format!("s{other}")).expect("the link has ended");
+            }
+            self.commit(site);
+        }
+    }
+}
