@@ -239,7 +239,7 @@ impl Site {
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
         self.commit(log, now);
-        let version = wire::encode(&self.confirmed(log));
+        let (version, may_ask) = (wire::encode(&self.confirmed(log)), self.may_ask_for_snapshot(name, now));
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) else { return Ok(()) };
         if !matches!(peer.sending, Sending::Nothing) {
             if matches!(peer.sending, Sending::Wanted) {
@@ -255,7 +255,7 @@ impl Site {
         }
         let has = |flush: &Frame| peer.progress.version().of(flush.life) >= flush.last;
         let is_helpful = self.waiting.stuck().is_some_and(has);
-        if is_helpful && now.steady >= self.next_ask {
+        if is_helpful && may_ask && now.steady >= self.next_ask {
             self.next_ask = now.steady + GAP;
             out.push(Effect::Send(name, Message::Stuck.encode()));
         }

@@ -174,13 +174,17 @@ impl Site {
         partner.filter(|_| !self.peers().any(goes_first)).map(|(name, _)| name)
     }
 
+    /// Returns false if a peer's next snapshot would only be refused again.
+    pub(crate) fn may_ask_for_snapshot(&self, name: NodeName, now: Now) -> bool {
+        !self.peer(name).is_some_and(Peer::is_diverged) || self.merge_partner(now) == Some(name)
+    }
+
     /// Tells a peer the state of this site, unless there is nothing to tell.
     pub(crate) fn send_divergence(&self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
         let Some(peer) = self.peer(name) else { return };
         let (needs_merge, is_merging) = (self.copies.needs_merge.is_some(), self.copies.is_merging);
-        let wants_snapshot = peer.refused().is_some()
-            && !self.is_receiving_copy()
-            && (!peer.is_diverged() || self.merge_partner(now) == Some(name));
+        let wants_snapshot =
+            peer.refused().is_some() && !self.is_receiving_copy() && self.may_ask_for_snapshot(name, now);
         if (needs_merge || is_merging || wants_snapshot) && self.merges_with(name) {
             let state = Divergence { sent: now.steady, needs_merge, is_merging, wants_snapshot };
             out.push(Effect::Send(name, Message::Diverged(state).encode()));

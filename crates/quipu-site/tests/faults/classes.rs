@@ -107,7 +107,14 @@ pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "restored old folders", kills: true, event: Event::Backup, ..CALM },
     Class { name: "copied folders that run twice", kills: true, event: Event::Twin, ..CALM },
     Class { name: "long absence of a forgotten site", keeps: 10, event: Event::Forget, ..CALM },
-    Class { name: "halves that forget each other", sites: 4, keeps: 5, event: Event::Split, ..CALM },
+    Class {
+        name: "halves that forget each other",
+        sites: 4,
+        kills: true,
+        keeps: 5,
+        event: Event::Split,
+        ..CALM
+    },
     Class { name: "sites that join while others write", kills: true, event: Event::Join, ..CALM },
     Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
     Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
@@ -222,6 +229,9 @@ pub(crate) fn run(class: Class, seed: u64, misdeed: Option<Misdeed>) -> Result<(
 }
 
 fn play(world: &mut World) -> Result<(), String> {
+    if world.class.event == Event::Split {
+        world.split_or_heal();
+    }
     for step in 0..world.rng.usize(50..250) {
         world.now += world.rng.u64(..60);
         if world.class.event == Event::Expiry {
