@@ -8,6 +8,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::str::FromStr;
 
+use tokio::task::yield_now;
+
 use crate::config::size;
 use crate::footprint::available_memory;
 use crate::reports::Level;
@@ -124,6 +126,8 @@ pub(crate) struct Budget {
     available: u64,
     /// The sum of all buffers, without messages.
     total: Cell<usize>,
+    /// The number of evicted clients whose tasks have not freed their memory yet.
+    evicting: Cell<usize>,
 }
 
 impl Budget {
@@ -134,6 +138,18 @@ impl Budget {
     /// Returns the size of all buffers. Messages are left out, because subscribers share them.
     pub(crate) fn total(&self) -> u64 {
         self.total.get() as u64
+    }
+
+    /// Yields until the evicted clients have freed their memory. All clients that are ready would otherwise run before them.
+    pub(crate) async fn wait_for_evictions(&self) {
+        while self.is_evicting() {
+            yield_now().await;
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_evicting(&self) -> bool {
+        self.evicting.get() > 0
     }
 
     /// Returns the limit of all buffers together.
@@ -163,19 +179,24 @@ pub(crate) enum Buffer {
     Transaction,
     /// The names of channels and patterns.
     Subscriptions,
+    /// The prefixes of `CLIENT TRACKING`.
+    Prefixes,
     /// Replies that are not sent yet.
     Output,
+    /// The unsent part of an HTTP response.
+    Response,
 }
 
 /// The sizes of one client's buffers, in bytes.
 #[derive(Default)]
 pub(crate) struct Buffers {
     budget: Rc<Budget>,
-    sizes: [Cell<usize>; 4],
+    sizes: [Cell<usize>; 6],
     /// The size of the queued messages at the previous check.
     previous_messages: Cell<usize>,
     /// The number of consecutive checks at which the output exceeded the soft limit.
     checks_over_soft_limit: Cell<u64>,
+    is_evicted: Cell<bool>,
     /// True after `CLIENT NO-EVICT ON`.
     pub(crate) is_protected: Cell<bool>,
 }
@@ -223,6 +244,11 @@ impl Client {
         fits
     }
 
+    /// Returns the size of the replies and messages that are not sent yet.
+    pub(crate) fn output(&self) -> usize {
+        self.buffers.get(Buffer::Output) + self.buffers.get(Buffer::Response) + self.waiting.get()
+    }
+
     fn class_limit(&self) -> ClassLimit {
         let (state, limits) = (self.state.get(), self.buffers.budget.limits.get());
         if state.names + state.patterns > 0 { limits.pubsub } else { limits.normal }
@@ -257,7 +283,7 @@ impl Server {
     pub(crate) fn check_buffers(&mut self) {
         let is_over = |client: &&Rc<Client>| {
             let ClassLimit { soft, seconds, .. } = client.class_limit();
-            let output = (client.buffers.get(Buffer::Output) + client.waiting.get()) as u64;
+            let output = client.output() as u64;
             let checks = &client.buffers.checks_over_soft_limit;
             checks.set(if soft > 0 && output >= soft { checks.get() + 1 } else { 0 });
             checks.get() > seconds.saturating_add(1)
@@ -288,6 +314,8 @@ impl Server {
             // The client frees its memory in its next turn, and must not count until then.
             let Some(client) = self.clients.remove(&id) else { continue };
             client.killed.notify_one();
+            client.buffers.is_evicted.set(true);
+            self.budget.evicting.update(|count| count + 1);
             self.stats.evicted_clients += 1;
             self.report_disconnect(&client, &format!("all clients exceed maxmemory-clients ({limit} bytes)"));
         }
@@ -296,6 +324,9 @@ impl Server {
     /// Removes a client whose connection has ended.
     pub(crate) fn remove_client(&mut self, client: &Client) {
         self.clients.remove(&client.id);
+        if client.buffers.is_evicted.take() {
+            self.budget.evicting.update(|count| count - 1);
+        }
         if client.is_over_output_limit.get() {
             self.stats.output_limit_disconnections += 1;
             self.report_disconnect(client, OUTPUT_LIMIT);

@@ -67,7 +67,7 @@ pub(crate) async fn serve(
         opened = open(socket, acceptor, is_encrypted) => opened,
         () = client.killed.notified() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
-    let (mut reader, writer) = opened.inspect_err(|_| _ = server.borrow_mut().clients.remove(&client.id))?;
+    let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().remove_client(&client))?;
     let (sender, messages) = mpsc::unbounded_channel();
     let is_open = server.borrow().acl.users.is_open();
     let outbox = Outbox { client: Rc::clone(&client), messages: sender.clone() };
@@ -201,6 +201,10 @@ pub(crate) async fn turn(
     session.client.heard.set(server.borrow().site.store.now());
     let mut done = 0;
     loop {
+        if server.borrow().budget.is_evicting() {
+            let budget = Rc::clone(&server.borrow().budget);
+            budget.wait_for_evictions().await;
+        }
         let stop = {
             let mut server = server.borrow_mut();
             session.out.set_limit(outgoing.room(server.reply_limit(&session.client)));

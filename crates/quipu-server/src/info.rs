@@ -356,7 +356,7 @@ pub(crate) fn client(server: &Server, client: &Client) -> String {
         queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
         client.input.get(),
         client.buffers.get(Buffer::Transaction),
-        client.buffers.get(Buffer::Output) + client.waiting.get(),
+        client.output(),
         client.buffers.total() + client.waiting.get(),
         client.command.get(),
         client.user.borrow(),

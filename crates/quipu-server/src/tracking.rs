@@ -7,12 +7,20 @@ use std::rc::Rc;
 
 use quipu_store::{Command, Stale};
 
+use crate::buffers::Buffer;
 use crate::channels::Message;
 use crate::commands::keys_of;
 use crate::server::Server;
 
 /// Most keys that are remembered by default, as in Redis.
 const MOST: usize = 1_000_000;
+
+/// The maximum memory of these keys, in bytes: an eighth of `maxmemory`, within these bounds.
+const MIN_BYTES: u64 = 1 << 20;
+const MAX_BYTES: u64 = 256 << 20;
+
+/// The approximate memory of a prefix beside its bytes.
+const PREFIX_OVERHEAD: usize = 64;
 
 /// The clients that use tracking.
 pub(crate) struct Tracking {
@@ -90,6 +98,11 @@ impl Tracking {
 impl Server {
     /// Begins tracking for a client, or changes its options.
     pub(crate) fn begin_tracking(&mut self, client: u64, mode: Mode) {
+        if let (Scope::Prefixes(prefixes), Some(client)) = (&mode.scope, self.clients.get(&client)) {
+            client
+                .buffers
+                .set(Buffer::Prefixes, prefixes.iter().map(|prefix| prefix.len() + PREFIX_OVERHEAD).sum());
+        }
         self.tracking.clients.insert(client, mode);
         self.report_changes();
     }
@@ -104,6 +117,9 @@ impl Server {
     pub(crate) fn end_tracking(&mut self, client: u64) {
         if self.tracking.clients.remove(&client).is_none() {
             return;
+        }
+        if let Some(client) = self.clients.get(&client) {
+            client.buffers.set(Buffer::Prefixes, 0);
         }
         if self.tracking.is_on() {
             self.report_changes();
@@ -128,9 +144,13 @@ impl Server {
         }
         // 0 means no limit, as in Redis.
         let most = if self.tracking.most == 0 { usize::MAX } else { self.tracking.most };
+        let max_bytes = match self.config.max_memory {
+            0 => MAX_BYTES,
+            max_memory => (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES),
+        };
         for key in keys_of(command, words) {
             let name = store.name_of(key).into_owned();
-            store.note_reader(&name, client, most);
+            store.note_reader(&name, client, most, max_bytes);
         }
         store.select_all();
     }

@@ -88,8 +88,14 @@ impl Site {
             }
             reply.array(task.commands.len());
         }
-        let mut client =
-            Client { site: self, database: task.database, user: &task.user, is_full: false, out };
+        let mut client = Client {
+            site: self,
+            database: task.database,
+            user: &task.user,
+            is_full: false,
+            ceiling: None,
+            out,
+        };
         for words in &task.commands {
             let (words, begin): (Vec<&[u8]>, _) =
                 (words.iter().map(|word| &word[..]).collect(), reply.0.len());
@@ -197,6 +203,9 @@ fn addition_of(words: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>>
     Some([vec![command.to_vec(), key], taken].concat())
 }
 
+/// The memory that a forwarded transaction may take beyond its arguments, in bytes. Its changes cannot move to the disk meanwhile.
+const MAX_GROWTH: u64 = 256 << 20;
+
 /// Executes commands as those of a client.
 struct Client<'a> {
     site: &'a mut Site,
@@ -204,6 +213,8 @@ struct Client<'a> {
     user: &'a str,
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
     is_full: bool,
+    /// The allocated memory beyond which commands that need more fail. It is set by the first of them.
+    ceiling: Option<u64>,
     out: &'a mut Vec<Effect>,
 }
 
@@ -211,6 +222,10 @@ impl Client<'_> {
     /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
     /// command hands out is never dropped: it either does not run, or may exceed the limit.
     fn execute_within_limit(&mut self, words: &[&[u8]], reply: &mut Recording) {
+        if !self.has_memory_for(words) {
+            return reply
+                .error("OOM this transaction needs too much memory at the home: the command has not run");
+        }
         let (begin, limit) = (reply.0.len(), self.site.requests.limits.reply);
         if hands_out(words) {
             return if begin < limit { self.execute(words, reply) } else { reply.error(NOT_RUN) };
@@ -222,6 +237,18 @@ impl Client<'_> {
                 words.first().and_then(|name| Command::find(name)).is_none_or(|command| command.writes);
             reply.error(if writes { RAN_TOO_LARGE } else { TOO_LARGE });
         }
+    }
+
+    /// Returns false if a command needs memory, and the earlier ones have taken far more than their arguments.
+    fn has_memory_for(&mut self, words: &[&[u8]]) -> bool {
+        let grows =
+            || words.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
+        let allocated = self.site.guard.as_ref().and_then(|guard| guard.gauges().allocated);
+        let Some(allocated) = allocated.filter(|_| grows()).map(|allocated| allocated()) else { return true };
+        let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
+        // An argument is also copied into the key and into the frame.
+        *ceiling += words.iter().map(|word| 4 * (word.len() as u64 + 32)).sum::<u64>();
+        allocated <= *ceiling
     }
 
     fn execute(&mut self, words: &[&[u8]], out: &mut dyn Output) {

@@ -13,6 +13,9 @@ const SIMILAR: u64 = 60_000;
 /// Number of entries that are compared with a new event.
 const COMPARED: usize = 10;
 
+/// Longer names of users, keys and channels are truncated, in bytes. Clients choose them, even without a password.
+const MAX_NAME: usize = 4096;
+
 /// The latest denials, newest first.
 pub(crate) struct Log {
     pub(crate) longest: usize,
@@ -84,7 +87,10 @@ impl Server {
         object: &[u8],
     ) {
         let (time, info) = (self.site.store.now(), info::client(self, client));
-        let (object, user) = (object.to_vec(), user.to_owned());
+        let (object, user) = (
+            object[..object.len().min(MAX_NAME)].to_vec(),
+            user[..user.floor_char_boundary(MAX_NAME)].to_owned(),
+        );
         self.acl.log.note(Entry { count: 1, kind, object, user, time, client: info.trim_end().to_owned() });
     }
 }

@@ -10,10 +10,18 @@ use crate::info;
 use crate::server::{Block, Client, Server};
 use crate::session::{After, Session, Silence};
 
-pub(super) const WRONG_NAME: &str = "ERR Client names cannot contain spaces, newlines or special characters.";
+/// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.
+const MAX_NAME: usize = 4096;
 
-pub(super) fn is_name(name: &[u8]) -> bool {
-    name.iter().all(|byte| (b'!'..=b'~').contains(byte))
+/// Returns the error reply if a name is invalid. `what` is the subject of the error.
+pub(super) fn check_name(what: &str, name: &[u8]) -> Result<(), String> {
+    if name.len() > MAX_NAME {
+        Err(format!("ERR {what} cannot be longer than {MAX_NAME} bytes."))
+    } else if name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
+        Ok(())
+    } else {
+        Err(format!("ERR {what} cannot contain spaces, newlines or special characters."))
+    }
 }
 
 pub(super) fn id(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
@@ -26,8 +34,8 @@ pub(super) fn getname(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
 }
 
 pub(super) fn setname(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    if !is_name(arguments[0]) {
-        return session.out.error(WRONG_NAME);
+    if let Err(problem) = check_name("Client names", arguments[0]) {
+        return session.out.error(&problem);
     }
     session.client.name.replace(arguments[0].to_vec());
     session.out.status("OK");
@@ -41,10 +49,8 @@ pub(super) fn setinfo(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
         () if is(arguments[0], "lib-ver") => &session.client.library_version,
         () => return session.out.error(&format!("ERR Unrecognized option '{option}'")),
     };
-    if !is_name(value) {
-        return session
-            .out
-            .error(&format!("ERR {option} cannot contain spaces, newlines or special characters."));
+    if let Err(problem) = check_name(&option, value) {
+        return session.out.error(&problem);
     }
     field.replace(String::from_utf8_lossy(value).into_owned());
     session.out.status("OK");

@@ -161,8 +161,8 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
                 more
             }
             [given, more @ ..] if is(option, "setname") => {
-                if !super::client::is_name(given) {
-                    return session.out.error(super::client::WRONG_NAME);
+                if let Err(problem) = super::client::check_name("Client names", given) {
+                    return session.out.error(&problem);
                 }
                 name = Some(given.to_vec());
                 more

@@ -357,6 +357,8 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
         let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
         if is_switch(default) && !is_switch(value) {
             return Err("argument must be 'yes' or 'no'");
+        } else if *name == "save" && !is_save_points(value) {
+            return Err("Invalid save parameters");
         } else if is_number(default) && !is_number(value) {
             return Err("argument couldn't be parsed into an integer");
         }
@@ -367,6 +369,12 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
         server.tuning.insert((*name).to_owned(), value.to_owned());
     }
     Ok(())
+}
+
+/// Returns true for pairs of seconds and changes.
+fn is_save_points(value: &str) -> bool {
+    let words = || value.split_whitespace();
+    words().count().is_multiple_of(2) && words().all(|word| word.parse::<u64>().is_ok())
 }
 
 /// Accepts only the current value, for settings that cannot be changed while the server runs.

@@ -5,6 +5,7 @@ use quipu_store::Output;
 
 use super::Known;
 use crate::acl::Occasion;
+use crate::footprint::used_memory;
 use crate::monitor;
 use crate::ranges::CROSS_SLOT;
 use crate::server::Server;
@@ -26,6 +27,9 @@ pub(crate) struct Transaction {
 
 /// The maximum size of the queued commands, in bytes. It is also that of one command.
 const MAX_QUEUED: usize = 1 << 30;
+
+/// The number of bytes by which a transaction may exceed `maxmemory`.
+const MAX_EXCESS: u64 = 128 << 20;
 
 /// The memory that an argument or a watched key takes beside its bytes.
 const OVERHEAD: usize = 48;
@@ -213,6 +217,13 @@ impl Session {
     }
 }
 
+/// Returns the memory at which the remaining commands of a transaction fail. Redis has no such limit, and is killed by the system.
+fn memory_ceiling(server: &Server, grows: bool) -> Option<u64> {
+    let max_memory = server.config.max_memory;
+    let is_limited = grows && max_memory > 0 && server.config.allocated.is_some();
+    is_limited.then(|| used_memory(server).max(max_memory).saturating_add(MAX_EXCESS))
+}
+
 pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let Stage::Queueing(queue) = std::mem::take(&mut session.transaction.stage) else {
         return session.out.error("ERR EXEC without MULTI");
@@ -241,11 +252,16 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         // The transaction is atomic, here because one thread serves all clients, and on other sites because all its
         // changes are in one frame.
         let start = session.out.bytes.len();
+        let ceiling = memory_ceiling(server, grows);
         session.out.array(queue.len());
         for (command, words) in queue {
             let (words, begin): (Vec<&[u8]>, _) =
                 (words.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
-            session.run_queued(server, command, &words);
+            if command.grows() && ceiling.is_some_and(|ceiling| used_memory(server) > ceiling) {
+                session.out.error("OOM command not allowed when used memory > 'maxmemory'.");
+            } else {
+                session.run_queued(server, command, &words);
+            }
             server.spill();
             if begins_batch(&words) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+') {
                 session.refuse_batch(start, begin);

@@ -8,8 +8,9 @@ use quipu_store::Output;
 use tokio::sync::{mpsc, oneshot};
 
 use super::events::Watch;
-use super::problem::{Problem, TOO_LARGE};
+use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
 use super::reply::{self, Reply};
+use crate::buffers::Buffer;
 use crate::channels::{Message, Outbox};
 use crate::client::turn;
 use crate::outgoing::Outgoing;
@@ -18,6 +19,10 @@ use crate::server::{Client, Server};
 use crate::session::Session;
 use crate::shard::Handle;
 use crate::stream::{ReadEnd, WriteEnd};
+
+/// The memory that the conversion of replies to JSON may take: twice the limit of the replies, within these bounds.
+const MIN_CONVERSION: usize = 1 << 20;
+const MAX_CONVERSION: usize = 512 << 20;
 
 /// Work for the thread of the store.
 pub(super) enum Job {
@@ -145,6 +150,15 @@ impl Caller {
             self.session.out.is_third = true;
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
+        let mut server = self.server.borrow_mut();
+        let limit =
+            server.reply_limit(&self.session.client).saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION);
+        if reply::conversion_size(&replies) > limit {
+            replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
+        }
+        // The replies count until they have become a response.
+        self.session.client.buffers.set(Buffer::Output, replies.len());
+        server.enforce_budget();
         replies
     }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::call::Call;
 use super::caller::encode;
 use super::endpoint::{Endpoint, Json};
-use super::problem::Problem;
+use super::problem::{Problem, TOO_LARGE_FOR_JSON};
 use super::reply::Reply;
 use super::value::Text;
 
@@ -62,6 +62,9 @@ async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Proble
     let input =
         several.iter().flat_map(|words| encode(&words.iter().map(|word| &word.0).collect::<Vec<_>>()));
     let mut results: Vec<Outcome> = call.desk.run(input.collect()).await.into_iter().map(outcome).collect();
+    if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
+        return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));
+    }
     // QUIT ends the list, for example.
     results.resize_with(several.len(), || Outcome::Error("ERR this command was not executed".to_owned()));
     Ok(Json(Results::Several(results)))

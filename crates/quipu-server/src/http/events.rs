@@ -27,6 +27,7 @@ use super::leaderboards::entries;
 use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
+use crate::buffers::Buffer;
 use crate::channels::Message;
 use crate::tracking::{Mode, Scope};
 
@@ -213,6 +214,9 @@ impl Watch {
                     if let Some(key) = waiting.next(caller).await
                         && let Some(event) = event(caller, key).await
                     {
+                        let buffers = &caller.session.client.buffers;
+                        buffers.set(Buffer::Output, 0);
+                        buffers.set(Buffer::Response, buffers.get(Buffer::Response) + event.len());
                         room.send(event);
                     }
                 }
@@ -263,6 +267,7 @@ async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
     };
     let value = match (&r#type.0[..], if words.is_empty() { Reply::Null } else { call(caller, words).await })
     {
+        (_, error @ Reply::Error(_)) => json!(error),
         (b"zset", reply) => json!(entries(reply)),
         (b"hash", reply) => json!(pairs(reply)),
         (b"set", reply) => json!(reply.parts().pop()),

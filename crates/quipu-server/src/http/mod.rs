@@ -253,7 +253,8 @@ async fn respond(
     };
     let mut response = route.await.unwrap_or_else(Problem::into_response);
     buffers.set(Buffer::Input, 0);
-    buffers.set(Buffer::Output, usize::try_from(response.body().size_hint().lower()).unwrap_or(0));
+    buffers.set(Buffer::Output, 0);
+    buffers.set(Buffer::Response, usize::try_from(response.body().size_hint().lower()).unwrap_or(0));
     rules.sign(origin, response.headers_mut());
     response
 }

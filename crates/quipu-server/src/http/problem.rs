@@ -24,6 +24,7 @@ pub(super) struct Problem {
 }
 
 pub(super) const TOO_LARGE: &str = "ERR the reply is too large";
+pub(super) const TOO_LARGE_FOR_JSON: &str = "ERR the reply is too large for JSON: all commands were executed";
 
 const PASSWORD: &str =
     "send the password: `Authorization: Bearer PASSWORD`, or use `curl -u default:PASSWORD`";

@@ -20,6 +20,16 @@ pub(super) enum Reply {
     Map(Vec<(Self, Self)>),
 }
 
+/// Estimates the memory of replies as values and as JSON, which writes a control character in six bytes.
+pub(super) fn conversion_size(bytes: &[u8]) -> usize {
+    let size = |byte: &u8| match byte {
+        b'\n' => size_of::<Reply>() / 2,
+        ..b' ' => 6,
+        _ => 1,
+    };
+    bytes.iter().map(size).sum()
+}
+
 /// Reads all replies. Messages between them are left out.
 pub(super) fn read(mut bytes: &[u8]) -> Vec<Reply> {
     let mut replies = Vec::new();

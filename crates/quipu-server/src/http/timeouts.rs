@@ -1,4 +1,4 @@
-//! Timeouts for clients that stop sending a body, or stop reading a response.
+//! Limits on request bodies, and timeouts for clients that stop sending a body or reading a response.
 
 use std::future::poll_fn;
 use std::io;
@@ -19,6 +19,9 @@ use crate::stream::WriteEnd;
 /// The maximum size of a request's body, in bytes.
 const MAX_BODY: usize = 64 << 20;
 
+/// The maximum number of JSON values in a body. A value of two bytes takes about a hundred once it is parsed.
+const MAX_VALUES: usize = 2_000_000;
+
 /// A body gets one more second for this many bytes, so that a slow upload completes and a trickle does not.
 const BYTES_PER_SECOND: usize = 1 << 10;
 
@@ -28,10 +31,6 @@ pub(super) async fn read_body(
     timeout: Duration,
     buffers: &Buffers,
 ) -> Result<Bytes, Problem> {
-    let too_large = || {
-        let detail = format!("the body has more than {MAX_BODY} bytes");
-        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail, "send less in one request")
-    };
     let (begin, mut bytes) = (Instant::now(), Vec::new());
     loop {
         let earned = Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
@@ -40,18 +39,40 @@ pub(super) async fn read_body(
             let cure = "send the whole body at once, or raise the setting http-timeout";
             return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time", cure));
         };
-        let Some(frame) = frame else { return Ok(bytes.into()) };
+        let Some(frame) = frame else { break };
         let frame = frame.map_err(|error| {
             let detail = format!("the body is truncated or malformed: {error}");
             Problem::new(StatusCode::BAD_REQUEST, detail, "send as many bytes as Content-Length says")
         })?;
         let data = frame.data_ref().map_or(&[][..], |data| data);
         if bytes.len() + data.len() > MAX_BODY {
-            return Err(too_large());
+            return Err(too_large(format!("the body has more than {MAX_BODY} bytes")));
         }
         bytes.extend_from_slice(data);
         buffers.set(Buffer::Input, bytes.len());
     }
+    if count_values(&bytes) > MAX_VALUES {
+        return Err(too_large(format!("the body has more than {MAX_VALUES} values")));
+    }
+    Ok(bytes.into())
+}
+
+fn too_large(detail: String) -> Problem {
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail, "send less in one request")
+}
+
+/// Counts the values of a JSON text without parsing it.
+fn count_values(json: &[u8]) -> usize {
+    let (mut count, mut is_in_string, mut bytes) = (0, false, json.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => _ = bytes.next(),
+            b',' | b'[' | b'{' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
 }
 
 /// The sending half of a connection. It fails if the client reads nothing for too long, and counts down the client's output.
@@ -81,7 +102,7 @@ impl AsyncWrite for TimedWriter<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.socket).poll_write(cx, bytes);
         if let Poll::Ready(Ok(sent)) = poll {
-            self.buffers.set(Buffer::Output, self.buffers.get(Buffer::Output).saturating_sub(sent));
+            self.buffers.set(Buffer::Response, self.buffers.get(Buffer::Response).saturating_sub(sent));
         }
         self.timed(cx, poll)
     }

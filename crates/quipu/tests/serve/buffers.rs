@@ -129,3 +129,50 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
         assert!(peak(&site) < 200, "{} MB after {}", peak(&site), &input[..16]);
     }
 }
+
+#[test]
+fn evicted_clients_free_their_memory_before_others_run() {
+    let (site, mut client) = site_with_a_large_value("");
+    client.expect(&[("CONFIG SET maxmemory-clients 50mb", "+OK"), ("CLIENT PAUSE 300", "+OK")]);
+    let mut readers: Vec<Client> = (0..40).map(|_| site.client()).collect();
+    for reader in &mut readers {
+        reader.send(mget(20).as_bytes());
+    }
+    wait_for("evictions", || (site.info("evicted_clients") >= 38).then_some(()));
+    assert!(peak(&site) < 500, "{} MB", peak(&site));
+}
+
+#[test]
+fn a_transaction_cannot_exceed_maxmemory_by_far() {
+    let paris = Site::start("paris", "--maxmemory 20mb");
+    let tokyo = Site::join("tokyo", &paris);
+    // The pop sends the transaction to the home. Each transaction removes its keys again.
+    for (site, first) in [(&paris, "PING"), (&tokyo, "LPOP none")] {
+        let mut client = site.client();
+        client.until("LPOP none", |reply| reply == "$-1");
+        let writes = (0..8).map(|key| format!("SETRANGE {key} 50000000 x"));
+        let lines = ["MULTI", first].map(str::to_owned).into_iter().chain(writes);
+        let lines: Vec<_> = lines.chain(["DEL 0 1 2 3 4 5 6 7", "EXEC"].map(str::to_owned)).collect();
+        let replies = client.pipeline(&lines).pop().unwrap();
+        assert!(replies.contains(":50000001") && replies.contains("-OOM"), "{first}: {replies}");
+        paris.client().until("SET k v", |reply| reply == "+OK");
+    }
+}
+
+#[test]
+fn names_and_tracked_keys_take_little_memory() {
+    let site = Site::start("paris", "--maxmemory 8mb");
+    let (mut client, long) = (site.client(), "x".repeat(60_000));
+    client.expect(&[(
+        &format!("CLIENT SETNAME {long}"),
+        "-ERR Client names cannot be longer than 4096 bytes.",
+    )]);
+    assert!(client.call(&format!("AUTH {long} wrong")).starts_with("-WRONGPASS"));
+    assert!(client.call("ACL LOG").len() < 6000);
+    client.expect(&[("CLIENT TRACKING ON", "+OK")]);
+    client.pipeline(&(0..100).map(|key| format!("GET {key}{long}")).collect::<Vec<_>>());
+    assert_eq!(site.info("tracking_total_keys"), 17);
+    let mut follower = site.client();
+    follower.expect(&[(&format!("CLIENT TRACKING ON BCAST PREFIX {long}"), "+OK")]);
+    assert!(site.info("mem_clients_normal") > 60_000);
+}

@@ -46,3 +46,23 @@ fn the_replies_of_a_batch_are_limited_together() {
     let problem = site.ask("POST /v1/commands", r#"["MGET", "k", "k", "k"]"#, 507);
     assert!(problem["cure"].as_str().unwrap().contains("client-output-buffer-limit"));
 }
+
+#[test]
+fn json_that_would_take_far_more_memory_than_its_bytes_is_refused() {
+    let site = Site::start("paris", "--http 0");
+    site.ask("POST /v1/commands", &format!("[\"EXISTS\"{}]", ",1".repeat(2_000_000)), 413);
+    site.ask("POST /v1/commands", &format!("[\"EXISTS\",\"\\\"{}\"]", ",".repeat(2_000_001)), 200);
+    let limit = "CONFIG SET client-output-buffer-limit \"normal 1mb 0 0\"";
+    site.client().expect(&[(limit, "+OK"), ("SETRANGE zeros 499999 x", ":500000")]);
+    let problem = site.ask("POST /v1/commands", r#"[["GET", "zeros"], ["PING"]]"#, 507);
+    assert!(problem["detail"].as_str().unwrap().contains("all commands were executed"));
+}
+
+#[test]
+fn unread_events_count_against_the_budget() {
+    let site = Site::start("paris", "--http 0");
+    site.client()
+        .expect(&[("CONFIG SET maxmemory-clients 15mb", "+OK"), ("SETRANGE zeros 1999999 x", ":2000000")]);
+    let _unread = [(); 3].map(|()| open(site.http_port("openapi.json"), "GET /v1/events?key=zeros", "", ""));
+    wait_for("an eviction", || (site.info("evicted_clients") > 0).then_some(()));
+}

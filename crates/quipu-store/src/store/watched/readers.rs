@@ -18,7 +18,14 @@ pub(crate) struct Readers {
     /// The same keys by the number of their first reading.
     by_age: BTreeMap<u64, Arc<[u8]>>,
     last: u64,
+    /// The approximate memory of both maps.
+    bytes: u64,
     stale: Stale,
+}
+
+/// Returns the approximate memory of a key with this many readers.
+const fn size(key: &[u8], readers: usize) -> u64 {
+    (128 + key.len() + 8 * readers) as u64
 }
 
 /// The changes since the last report.
@@ -42,6 +49,7 @@ impl Readers {
     fn report(&mut self, key: &[u8]) {
         if let Some((key, (number, clients))) = self.by_key.remove_entry(key) {
             self.by_age.remove(&number);
+            self.bytes -= size(&key, clients.len());
             self.stale.keys.push((key, clients));
         } else if self.wants_all && key != RESERVED {
             self.stale.keys.push((key.into(), Vec::new()));
@@ -53,6 +61,7 @@ impl Readers {
         if self.is_on {
             self.by_key.clear();
             self.by_age.clear();
+            self.bytes = 0;
             self.stale = Stale { all: true, keys: Vec::new() };
         }
     }
@@ -75,20 +84,22 @@ impl Store {
     }
 
     /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more
-    /// than `most` keys, the one that was read first counts as changed.
-    pub fn note_reader(&mut self, key: &[u8], client: u64, most: usize) {
+    /// than `most` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
+    pub fn note_reader(&mut self, key: &[u8], client: u64, most: usize, max_bytes: u64) {
         let readers = &mut self.watched.readers;
         if let Some((_, clients)) = readers.by_key.get_mut(key) {
             if let Err(at) = clients.binary_search(&client) {
                 clients.insert(at, client);
+                readers.bytes += size(key, 1) - size(key, 0);
             }
-            return;
+        } else {
+            readers.last += 1;
+            readers.bytes += size(key, 1);
+            let key: Arc<[u8]> = key.into();
+            readers.by_age.insert(readers.last, Arc::clone(&key));
+            readers.by_key.insert(key, (readers.last, vec![client]));
         }
-        readers.last += 1;
-        let key: Arc<[u8]> = key.into();
-        readers.by_age.insert(readers.last, Arc::clone(&key));
-        readers.by_key.insert(key, (readers.last, vec![client]));
-        while readers.by_key.len() > most
+        while (readers.by_key.len() > most || readers.bytes > max_bytes)
             && let Some((_, oldest)) = readers.by_age.pop_first()
         {
             readers.report(&oldest);
@@ -146,7 +157,7 @@ mod tests {
         tokyo.report_changes(false);
         let read = |store: &mut Store| {
             for (key, client) in [("a", 2), ("a", 1), ("n", 1), ("a", 2), ("s", 1)] {
-                store.note_reader(key.as_bytes(), client, 3);
+                store.note_reader(key.as_bytes(), client, 3, u64::MAX);
             }
         };
         read(&mut tokyo);
@@ -181,7 +192,7 @@ mod tests {
         let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
         store.report_changes(true);
         for key in ["b", "a", "b", "c", "d"] {
-            store.note_reader(key.as_bytes(), 1, 2);
+            store.note_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
         assert_eq!((stale(&mut store), store.read_keys()), ("b[1] a[1]".to_owned(), 2));
         call(&mut store, "SET x 1");
