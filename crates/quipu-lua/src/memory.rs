@@ -20,6 +20,10 @@ const FEWEST: usize = 1 << 10;
 /// Bytes of memory that cost as much time as one step.
 const BYTES_PER_STEP: usize = 16;
 
+/// The same for a plain copy within the processor's cache, and the size up to which a copy counts as such.
+pub(crate) const COPIED_PER_STEP: usize = 256;
+const MAX_CACHED: usize = 1 << 20;
+
 /// Steps for long operations after which others get a look at the time.
 const TIRING: u64 = 1 << 16;
 
@@ -141,6 +145,18 @@ impl Meter {
     pub(crate) fn grow(&self, bytes: usize) {
         self.used.set(self.used.get() + bytes);
         self.spend(bytes);
+    }
+
+    /// Does the same for memory that a plain copy has filled.
+    pub(crate) fn grow_by_copy(&self, bytes: usize) {
+        self.used.set(self.used.get() + bytes);
+        self.spend_on_copy(bytes);
+    }
+
+    /// Counts the time for a plain copy of bytes.
+    pub(crate) fn spend_on_copy(&self, bytes: usize) {
+        let cached = bytes.min(MAX_CACHED);
+        self.count(cached / COPIED_PER_STEP + (bytes - cached) / BYTES_PER_STEP);
     }
 
     pub(crate) fn shrink(&self, bytes: usize) {

@@ -185,7 +185,7 @@ impl Table {
         if index == 0 || index > parts.list.len() {
             return false;
         }
-        self.0.meter.spend((parts.list.len() - index) * size_of::<Value>());
+        self.0.meter.spend_on_copy((parts.list.len() - index) * size_of::<Value>());
         parts.list.insert(index - 1, value);
         parts.move_to_list();
         self.0.measure(&mut parts);
@@ -198,7 +198,7 @@ impl Table {
         if index == 0 || index > parts.list.len() {
             return None;
         }
-        self.0.meter.spend((parts.list.len() - index) * size_of::<Value>());
+        self.0.meter.spend_on_copy((parts.list.len() - index) * size_of::<Value>());
         Some(parts.list.remove(index - 1))
     }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use smallvec::SmallVec;
 
 use crate::code::Proto;
-use crate::memory::{Charge, Meter, Variable};
+use crate::memory::{COPIED_PER_STEP, Charge, Meter, Variable};
 use crate::native::Native;
 use crate::number::{parse_number, show};
 use crate::table::Table;
@@ -92,6 +92,16 @@ impl Text {
             bytes.shrink_to(bytes.len() + bytes.len() / 8 + SHORT);
             Self::wrap(SmallVec::from_vec(bytes), meter)
         }
+    }
+
+    /// Makes a text of bytes that were only copied, which takes less time than computing them.
+    pub(crate) fn from_copy(bytes: Vec<u8>, meter: &Rc<Meter>) -> Self {
+        if bytes.len() <= COPIED_PER_STEP {
+            return Self::from_vec(bytes, meter);
+        }
+        let body = TextBody { bytes: SmallVec::from_vec(bytes), meter: Rc::clone(meter) };
+        meter.grow_by_copy(body.size());
+        Self(Rc::new(body))
     }
 
     fn wrap(bytes: SmallVec<[u8; SHORT]>, meter: &Rc<Meter>) -> Self {

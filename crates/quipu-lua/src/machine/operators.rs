@@ -101,7 +101,7 @@ impl Machine {
             let mut text = Vec::with_capacity(size);
             parts.iter().filter_map(Value::to_bytes).for_each(|part| text.extend_from_slice(&part));
             count -= (joined - 1) as u8;
-            let text = Text::from_vec(text, &self.meter);
+            let text = Text::from_copy(text, &self.meter);
             self.put(from + count - 1, Value::Text(text));
         }
         let result = self.register(from).clone();

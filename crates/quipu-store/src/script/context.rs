@@ -14,6 +14,8 @@ use crate::{Command, Output, RESERVED};
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
 const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
+
 const ALWAYS_REPLICATED: &str =
     "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
 
@@ -146,6 +148,10 @@ impl<'a> Context<'a> {
             return Err(Error::end("the script writes too much and was stopped"));
         }
         let Some(command) = command else {
+            if publishes && self.state.is_read_only {
+                out.error(READ_ONLY);
+                return Ok(());
+            }
             if publishes {
                 self.state.growth += words.iter().map(|word| WORD + word.len()).sum::<usize>();
             }
@@ -185,7 +191,7 @@ impl<'a> Context<'a> {
             let name = String::from_utf8_lossy(words[0]);
             return Some(format!("ERR {name} command is not allowed with BLOCK option from scripts"));
         } else if command.writes && self.state.is_read_only {
-            "ERR Write commands are not allowed from read-only scripts."
+            READ_ONLY
         } else if command.writes && self.state.hides_writes {
             ALWAYS_REPLICATED
         } else {

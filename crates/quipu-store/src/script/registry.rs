@@ -1,5 +1,7 @@
 //! The functions that a library registers while it runs.
 
+use std::collections::BTreeSet;
+
 use quipu_lua::{Call, Error, Table, Value};
 
 use super::flags::bit_of;
@@ -19,6 +21,8 @@ pub(super) struct Registry {
     /// The functions by name, while the library runs.
     callbacks: Option<Table>,
     pub(super) functions: Vec<Function>,
+    /// Their names in lowercase.
+    names: BTreeSet<String>,
     /// The bytes of their names and descriptions.
     bytes: usize,
 }
@@ -31,7 +35,15 @@ impl Drop for Registry {
 
 impl Registry {
     pub(super) const fn new(globals: Table, words: [Value; 2], redis: [Value; 3]) -> Self {
-        Self { globals, words, redis, callbacks: None, functions: Vec::new(), bytes: 0 }
+        Self {
+            globals,
+            words,
+            redis,
+            callbacks: None,
+            functions: Vec::new(),
+            names: BTreeSet::new(),
+            bytes: 0,
+        }
     }
 
     /// Begins a library. Gives the table that will have its functions.
@@ -81,8 +93,8 @@ impl Registry {
         if self.bytes + bytes > MAX_BYTES {
             return Err(fail("the names and descriptions of the library's functions are too large"));
         }
-        call.spend(self.bytes / 4);
-        if self.functions.iter().any(|other| other.name.eq_ignore_ascii_case(&function.name)) {
+        call.spend(4 * bytes);
+        if !self.names.insert(function.name.to_ascii_lowercase()) {
             return Err(fail("Function already exists in the library"));
         }
         callbacks.set(call.maker().text(function.name.as_bytes()), callback);

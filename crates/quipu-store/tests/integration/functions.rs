@@ -130,3 +130,12 @@ fn the_descriptions_of_a_library_have_a_limit() {
     let reply = call(&mut store("paris"), &["FUNCTION", "LOAD", code]);
     assert!(matches!(&reply, Reply::Error(text) if text.contains("too large")), "{reply:?}");
 }
+
+#[test]
+fn a_library_registers_its_functions_in_linear_time() {
+    let code =
+        "#!lua name=many\nfor i = 1, 20000 do redis.register_function('f' .. i, function() return 1 end) end";
+    let mut paris = store("paris");
+    assert_eq!(call(&mut paris, &["FUNCTION", "LOAD", code]), bulk("many"));
+    assert_eq!(call(&mut paris, &["FCALL", "f7", "0"]), Reply::Integer(1));
+}

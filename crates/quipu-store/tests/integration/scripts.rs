@@ -284,3 +284,23 @@ fn the_log_of_scripts_has_a_limit() {
     assert_eq!((&log.messages[0], log.messages[1].1.len()), (&(3, "a b 7".to_owned()), 1024));
     assert!(log.dropped > 0 && log.messages.len() as u64 + log.dropped == 2001);
 }
+
+#[test]
+fn a_read_only_script_cannot_publish() {
+    let reply = show(&run(&mut store(), &[b"EVAL_RO", b"return redis.call('publish', 'c', 1)", b"0"]));
+    assert!(reply.contains("not allowed from read-only scripts"), "{reply}");
+}
+
+#[test]
+fn plain_copies_fit_the_budget_of_a_script_that_cannot_pause() {
+    for text in [
+        "local s = '' for i = 1, 20000 do s = s .. '0123456789' end return #s / 10",
+        "local t, n = {}, 0 for i = 1, 20000 do t[i] = i end while table.remove(t, 1) do n = n + 1 end return n",
+    ] {
+        let (mut store, mut replies) = (store(), Replies::default());
+        let mut script =
+            store.begin_script(Command::find(b"eval").unwrap(), &[text.as_bytes(), b"0"]).unwrap();
+        script.run_at_once(&mut store, &mut replies);
+        assert_eq!(show(&replies.take()[0]), "20000", "{text}");
+    }
+}
