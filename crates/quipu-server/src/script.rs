@@ -23,6 +23,9 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(5);
 /// The time after which a pipeline of scripts lets other clients run.
 const MAX_TURN: Duration = Duration::from_millis(50);
 
+/// The time of a script from which the unread messages of other sites could be taken for silence.
+const LONG: Duration = Duration::from_secs(1);
+
 thread_local! {
     /// The time that scripts have run since the latest such break.
     static TURN: Cell<Duration> = const { Cell::new(Duration::ZERO) };
@@ -292,9 +295,12 @@ impl Session {
             }
             return false;
         }
-        server.script = None;
+        let is_long = server.script.take().is_some_and(|running| running.since.elapsed() >= LONG);
         server.end_choice(self.client.id);
         self.note_script(server, script);
+        if is_long {
+            server.excuse_silence();
+        }
         true
     }
 

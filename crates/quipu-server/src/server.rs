@@ -244,7 +244,9 @@ impl Server {
     pub(crate) fn drive(&mut self, act: impl FnOnce(&mut Site, &mut FileLog, &mut Vec<Effect>)) {
         let (end, mut effects) = (self.log.end(), std::mem::take(&mut self.effects));
         let shard = &mut *self.shard;
+        let removed = shard.site.store.lookups().removed;
         act(&mut shard.site, &mut shard.log, &mut effects);
+        self.count_removed(removed);
         self.wake_links(end);
         effects.drain(..).for_each(|effect| self.carry_out(effect));
         self.effects = effects;

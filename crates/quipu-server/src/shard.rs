@@ -190,6 +190,7 @@ impl Server {
             missed: sum.missed + more.missed,
             expired: sum.expired + more.expired,
             evicted: sum.evicted + more.evicted,
+            removed: sum.removed + more.removed,
         })
     }
 

@@ -442,6 +442,13 @@ impl Site {
         Ok(())
     }
 
+    /// Notes that a site counts as alive now, although a script at either end keeps its reports from arriving.
+    pub fn note_alive(&mut self, name: NodeName) {
+        if let Some(peer) = self.peers.get_mut(&name) {
+            peer.heard = self.store.now();
+        }
+    }
+
     fn hear(&mut self, name: NodeName, report: &Report, now: Now, out: &mut Vec<Effect>) {
         self.note_report(name, report.life, &report.version);
         // Until all of the version is known here, a longer deadline that was set before this time may be missing.

@@ -13,6 +13,8 @@ pub struct Lookups {
     pub expired: u64,
     /// Keys that were removed because memory was full.
     pub evicted: u64,
+    /// Keys that received changes have deleted. An eviction at another site is such a change.
+    pub removed: u64,
 }
 
 impl Store {

@@ -288,7 +288,10 @@ impl Store {
                 self.before_change(change.key());
                 self.track_change(change);
                 let author = Author { dot: Dot::new(life, number), seen };
+                let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
+                let before = removes.then(|| self.keys.len());
                 self.keys.apply(change, &author, &self.lives, self.me, &mut self.leftovers);
+                self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
                 if change.key() == RESERVED {
                     self.learn_places();
                 }

@@ -18,6 +18,10 @@ pub(super) enum Signal<'a> {
         received: u64,
         /// True if forwarded commands publish faster than the site's links can carry.
         is_overloaded: bool,
+        /// True while a script runs. The site sends no reports until its end.
+        is_busy: bool,
+        /// True if the site evicts keys when its memory is full.
+        may_evict: bool,
     },
     /// A part of a large message. Chunks of different classes can alternate.
     Chunk {

@@ -42,6 +42,8 @@ const RESUME_TIMEOUT: u64 = 60_000;
 pub(crate) struct Link {
     pub(crate) subscribers: Subscribers,
     pub(crate) is_encrypted: bool,
+    /// False if the other site has said that it does not evict keys.
+    pub(crate) may_evict: bool,
     /// The reason for which the link ends.
     pub(crate) end: Option<Reason>,
     pub(super) has_signals: bool,
@@ -121,6 +123,7 @@ impl Server {
         let link = Link {
             subscribers: Subscribers::new(&self.channels, newest),
             is_encrypted,
+            may_evict: true,
             end: None,
             has_signals,
             queues,
@@ -212,6 +215,13 @@ impl Server {
             }
         }
         self.update_congestion();
+    }
+
+    /// Restarts the silence of all linked sites, after a time in which this site has not read its links.
+    pub(crate) fn excuse_silence(&mut self) {
+        self.set_time();
+        let shard = &mut *self.shard;
+        shard.links.keys().for_each(|name| shard.site.note_alive(*name));
     }
 
     /// Returns the memory of the messages to and from other sites, in bytes.

@@ -132,7 +132,8 @@ impl Server {
             self.offer_room(name, now);
         }
         self.check_link(name)?;
-        let is_idle = self.has_script() || self.site.peer(name).is_none_or(Peer::is_idle);
+        let (is_busy, may_evict) = (self.has_script(), self.may_evict());
+        let is_idle = is_busy || self.site.peer(name).is_none_or(Peer::is_idle);
         let Some(link) = self.shard.links.get_mut(&name) else { return Ok((Vec::new(), Next::AwaitNews)) };
         let had_backlog = link.queues.has(Class::Data) || link.queues.has(Class::Request);
         if !link.queues.has(Class::PubSub) {
@@ -146,7 +147,12 @@ impl Server {
         let mut bytes = link.queues.take(room.min(2 * BATCH), link.window.sent())?;
         if link.has_signals {
             link.acknowledged = link.received;
-            let ack = Signal::Ack { received: link.received, is_overloaded: self.congestion.is_overloaded };
+            let ack = Signal::Ack {
+                received: link.received,
+                is_overloaded: self.congestion.is_overloaded,
+                is_busy,
+                may_evict,
+            };
             bytes = frame(bytes, &ack.encode())?;
         }
         link.window.send(bytes.len(), now);
@@ -214,12 +220,15 @@ impl Server {
     fn receive_signal(&mut self, name: NodeName, signal: Signal<'_>) -> io::Result<()> {
         let Some(link) = self.shard.links.get_mut(&name) else { return Ok(()) };
         match signal {
-            Signal::Ack { received, is_overloaded } => {
+            Signal::Ack { received, is_overloaded, is_busy, may_evict } => {
                 let was_waiting = link.window.room(steady()) == 0 || !link.queues.is_empty();
                 link.acknowledge(received);
-                link.is_overloaded = is_overloaded;
+                (link.is_overloaded, link.may_evict) = (is_overloaded, may_evict);
                 if was_waiting {
                     link.wake.notify_one();
+                }
+                if is_busy {
+                    self.site.note_alive(name);
                 }
                 self.update_congestion();
             }

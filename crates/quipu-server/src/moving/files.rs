@@ -43,7 +43,7 @@ pub fn import_files(
             return Err(lost);
         }
         // A failed or interrupted import needs it, too.
-        let ended = import.end_replay().and_then(|()| import.count_evicted());
+        let ended = import.end_replay().and_then(|()| import.count_last_evicted());
         match result {
             Ok(()) => ended?,
             Err(error) => return error.map_or(ended, Err),

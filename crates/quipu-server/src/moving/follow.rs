@@ -159,7 +159,7 @@ impl Follower {
             park_timeout(Duration::from_millis(PAUSE));
         };
         // If this fails, the server releases the TTLs when the connection ends.
-        let ended = import.end_replay().and_then(|()| import.count_evicted());
+        let ended = import.end_replay().and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
         self.note(&import);
         result.and(ended.map_err(End::from))?;

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
 use quipu_store::{DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
 
+use super::evictions::Evicted;
 use super::pipe::Pipe;
 use super::replay::destination;
 use super::scratch::Scratch;
@@ -108,8 +109,8 @@ pub struct Import {
     is_replaying: bool,
     /// True if the server has the first piece of the current key.
     has_begun: bool,
-    /// The number of keys that the server had evicted before.
-    evicted: u64,
+    /// The numbers of keys that were evicted before.
+    pub(super) evicted: Evicted,
     pub(super) summary: Summary,
 }
 
@@ -145,7 +146,7 @@ impl Import {
             database: 0,
             is_replaying: false,
             has_begun: false,
-            evicted: 0,
+            evicted: Evicted::default(),
             summary: Summary::default(),
         }
     }
@@ -198,21 +199,6 @@ impl Import {
             Reply::Error(error) => Err(ImportError::Refused(error)),
             other => Err(ImportError::Refused(format!("{other:?}"))),
         }
-    }
-
-    fn evictions(&mut self) -> Result<u64, ImportError> {
-        let info = self.text(&[b"INFO", b"stats"])?;
-        Ok(info.lines().find_map(|line| line.strip_prefix("evicted_keys:")?.parse().ok()).unwrap_or(0))
-    }
-
-    /// Counts the keys that the server has evicted since the last call.
-    pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
-        let now = self.evictions()?;
-        let count = now.saturating_sub(std::mem::replace(&mut self.evicted, now));
-        if count > 0 {
-            self.summary.leave_out("the server has evicted keys, because its memory is full", b"", count);
-        }
-        Ok(())
     }
 
     /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.

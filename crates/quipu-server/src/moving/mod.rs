@@ -5,6 +5,7 @@
 
 mod backup;
 mod batch;
+mod evictions;
 mod files;
 mod follow;
 mod import;

@@ -63,6 +63,8 @@ pub(crate) struct Progress {
     pub(super) heard: AtomicU64,
     pub(super) summary: Mutex<Summary>,
     pub(super) problem: Mutex<String>,
+    /// The error with which the Redis has refused to name the end.
+    refusal: Mutex<String>,
     /// The connections, so that they can be cut.
     pub(super) link: Mutex<Option<TcpStream>>,
     /// The address from which the thread writes to this server.
@@ -90,8 +92,10 @@ impl Following {
         }
         spawn(move || {
             // A full sync can give the Redis a new replication ID after it has answered.
-            let is_confirmed =
-                (0..2).find_map(|_| source.end().map_or(Some(false), |end| progress.wait_for(&end)));
+            let mut refusal = String::new();
+            let is_confirmed = (0..2)
+                .find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| progress.wait_for(&end)));
+            *lock(&progress.refusal) = refusal;
             progress.is_confirmed.store(is_confirmed == Some(true), Relaxed);
             progress.stop();
         });
@@ -175,8 +179,9 @@ impl Server {
         }
     }
 
-    /// Writes the lines of `INFO` about the Redis that was followed last.
+    /// Writes the lines of `INFO` about evictions at other sites, and about the Redis that was followed last.
     pub(crate) fn write_last_migration(&self, text: &mut String) -> fmt::Result {
+        self.write_evictions(text)?;
         let Some(Following { source, progress, .. }) = &self.migration.last else { return Ok(()) };
         write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.farewell())
     }
@@ -240,15 +245,23 @@ impl Progress {
     pub(crate) fn farewell(&self) -> String {
         let summary = lock(&self.summary);
         let (keys, missing) = (summary.keys, self.end.load(Relaxed).saturating_sub(self.offset()));
-        let mut problems = Vec::new();
+        let (mut problems, has_failed) = (Vec::new(), self.has_failed.load(Relaxed));
         if !self.is_whole.load(Relaxed) {
             problems.push(format!(
                 "the snapshot is incomplete: {keys} keys have arrived, and FLUSHALL removes them"
             ));
-        } else if missing > 0 {
+        } else if missing > 0 && !has_failed {
             problems.push(format!("the link was lost before the last {missing} bytes of changes"));
-        } else if !self.is_confirmed.load(Relaxed) || self.has_failed.load(Relaxed) {
+        } else if !self.is_confirmed.load(Relaxed) && !has_failed {
             problems.push("Redis has not confirmed the end: its last changes may be missing".to_owned());
+        }
+        if has_failed {
+            problems
+                .push(format!("the replication has failed, so changes may be missing: {}", self.problem()));
+        }
+        let refusal = lock(&self.refusal).replace(char::is_control, " ");
+        if !refusal.is_empty() {
+            problems.push(format!("Redis refuses INFO: {refusal}"));
         }
         let left_out = summary.left_out.iter();
         problems

@@ -26,6 +26,8 @@ pub(crate) struct Migration {
     pub(super) last: Option<Following>,
     /// True after the first tick.
     pub(super) has_started: bool,
+    /// The number of keys that other sites have removed while one of them could evict.
+    pub(super) removed: u64,
 }
 
 /// `QUIPU.REPLAY BEGIN`, `QUIPU.REPLAY database command [argument ...]` and `QUIPU.REPLAY END`.

@@ -38,12 +38,13 @@ impl Source {
         answer(input).map_err(|error| error.to_string())?.map(|_| ())
     }
 
-    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does not tell.
-    pub(super) fn end(&self) -> Option<(Option<String>, u64)> {
+    /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does not tell. If it
+    /// replies with an error, that is written to `refusal`.
+    pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
         let mut output = self.connect().ok()?;
         output.set_read_timeout(Some(PATIENCE)).ok()?;
         let mut input = Input::new(output.try_clone().ok()?);
-        self.log_in(&mut input, &mut output).ok()?;
+        self.log_in(&mut input, &mut output).map_err(|error| *refusal = error).ok()?;
         request(&mut output, &["INFO", "replication"]).ok()?;
         let mut history = None;
         loop {
@@ -54,7 +55,8 @@ impl Source {
             if let Some(offset) = line.strip_prefix("master_repl_offset:") {
                 return Some((history, offset.parse().ok()?));
             }
-            if line.starts_with('-') {
+            if let Some(error) = line.strip_prefix('-') {
+                error.clone_into(refusal);
                 return None;
             }
         }

@@ -146,8 +146,40 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
     client.until("INFO replication", |reply| reply.contains("would undo what clients have written"));
-    let warning = "+OK, but Redis has not confirmed the end: its last changes may be missing";
-    client.expect(&[("GET own", "\"1\""), ("REPLICAOF NO ONE", warning)]);
+    client.expect(&[("GET own", "\"1\"")]);
+    let reply = client.call("REPLICAOF NO ONE");
+    assert!(
+        reply.starts_with("+OK, but the replication has failed") && reply.contains("would undo"),
+        "{reply}"
+    );
+}
+
+#[test]
+fn the_end_names_a_missing_permission() {
+    let site = Site::start("paris", "");
+    let (source, mut client) = Source::follow(&site);
+    let _link = source.copy(b"");
+    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.send(b"REPLICAOF NO ONE\r\n");
+    source.accept("INFO").write_all(b"-NOPERM no info\r\n").unwrap();
+    assert!(client.reply().ends_with("Redis refuses INFO: NOPERM no info"));
+}
+
+#[test]
+fn deletions_count_only_if_another_site_can_evict() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let warning = "+OK, but left out: 1 (another site has evicted or deleted keys)";
+    for (policy, peers, reply) in [("noeviction", 0, "+OK"), ("allkeys-lru", 1, warning)] {
+        tokyo.client().expect(&[(&format!("CONFIG SET maxmemory 1gb maxmemory-policy {policy}"), "+OK")]);
+        paris.client().until("INFO replication", |info| info.contains(&format!("evicting_peers:{peers}")));
+        let (source, mut client) = Source::follow(&paris);
+        let mut link = source.copy(b"");
+        let info = stream(&mut link, "SET k 1");
+        tokyo.client().until("DEL k", |reply| reply == ":1");
+        client.until("EXISTS k", |reply| reply == ":0");
+        assert_eq!(end(&source, &mut client, &info), reply);
+    }
 }
 
 #[test]

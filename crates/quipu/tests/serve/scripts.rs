@@ -108,3 +108,19 @@ fn the_flags_of_a_script_have_their_effect() {
         .client()
         .until(&flagged("no-cluster", "return 1"), |reply| reply.contains("'no-cluster' flag is set"));
 }
+
+#[test]
+fn a_home_that_runs_a_script_stays_reachable() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let (mut boss, mut worker, mut other) = (paris.client(), paris.client(), tokyo.client());
+    other.until("SETNX first 1", |reply| reply.starts_with(':'));
+    boss.expect(&[("CONFIG SET busy-reply-threshold 2500", "+OK"), ("SETRANGE bits 8000000 x", ":8000001")]);
+    worker.send(format!("{}\r\n", eval("while true do redis.call('bitcount', 'bits') end")).as_bytes());
+    boss.until("GET k", |reply| reply.contains("BUSY"));
+    let info = other.call("INFO replication");
+    assert!(info.contains("site=paris,status=up"), "{info}");
+    other.send(b"SETNX lock 1\r\n");
+    boss.expect(&[("SCRIPT KILL", "+OK")]);
+    assert_eq!(other.reply(), ":1");
+}

@@ -89,6 +89,17 @@ fn damage_and_evicted_keys_are_reported() {
 }
 
 #[test]
+fn keys_that_another_site_evicts_are_reported() {
+    let (paris, folder) = (Site::start("paris", ""), Folder::new());
+    let tokyo = Site::join("tokyo", &paris);
+    tokyo.client().expect(&[("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru", "+OK")]);
+    paris.client().until("INFO replication", |info| info.contains("evicting_peers:1"));
+    let lines: Vec<_> = (0..160).map(|n| format!("SET k{n} {}", "x".repeat(100_000))).collect();
+    let (code, output) = import(&file(&folder, "a.aof", &lines.join("; ")), &paris, &[]);
+    assert!(code == 1 && output.contains("another site has evicted"), "{code}: {output}");
+}
+
+#[test]
 #[ignore = "needs Redis"]
 fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let redis = Redis::start_with(&["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
