@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Outcome, Place, Task};
+use quipu_site::{Effect, Outcome, Place, Task};
 use quipu_store::{Command, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
@@ -333,6 +333,16 @@ impl World {
         let takes =
             |call: &Call| ["SPOP", "LPOP", "BLPOP", "BRPOP"].iter().any(|name| call.line.starts_with(name));
         self.handed.killed += ended.filter(|(_, call)| takes(call)).count();
+    }
+
+    /// Ends the calls of a site that has loaded a snapshot. It must tell each client that the outcome is unknown.
+    pub(crate) fn end_life(&mut self, life: ReplicaId, effects: &[Effect]) {
+        for ((_, number), call) in self.handed.waiting.range((life, 0)..=(life, u64::MAX)) {
+            if !call.has_left && !effects.contains(&Effect::Answer(*number, Outcome::Unknown)) {
+                self.problem.get_or_insert(format!("request {number} of {life} has no end: {}", call.line));
+            }
+        }
+        self.drop_calls(life);
     }
 
     fn finish_call(&mut self, at: usize, call: &Call, reply: &Reply) {

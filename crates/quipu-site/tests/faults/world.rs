@@ -295,6 +295,9 @@ impl World {
         site.as_mut().expect("the site runs").step(input, &mut folder.log, now, &mut effects);
         let new = folder.since(from);
         self.note_frames(at, new, life, version);
+        if self.site(at).store.id() != life {
+            self.end_life(life, &effects);
+        }
         for effect in effects {
             self.carry_out(at, effect);
         }
