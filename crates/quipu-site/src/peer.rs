@@ -221,6 +221,7 @@ impl Site {
         self.store.note_linked(name.as_str(), false);
         self.unlink_requests(name);
         self.unlink_clock(name);
+        self.unlink_readiness(name);
         if let Some(peer) = self.peers.get_mut(&name) {
             (peer.is_linked, peer.unlinked) = (false, Some(self.store.now()));
             peer.away = (0, BTreeMap::new());

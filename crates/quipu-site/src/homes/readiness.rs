@@ -3,8 +3,8 @@
 //! A home must know all earlier decisions. Other sites can have some that it lacks: after a power cut, a restore or a move by force.
 //!
 //! - **After a start, a home first gets what each linked site had** in its first report, however long that takes.
-//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then waits for all of
-//!   them, or for an operator.
+//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then waits until all
+//!   of them are linked at once, or for an operator.
 //! - **It stops deciding whenever a report has changes of this site that it lacks.**
 //! - **After a move by force, it first gets what the linked sites have of other sites.**
 
@@ -137,6 +137,14 @@ impl Site {
         }
         if has_lost {
             self.readiness.is_ready = false;
+        }
+    }
+
+    /// Makes a site that is behind wait again for a member whose link has ended. That member may get lost decisions from a third one,
+    /// which then loses them, too.
+    pub(crate) fn unlink_readiness(&mut self, name: NodeName) {
+        if self.readiness.is_behind && !self.has_lost_to(name) {
+            self.readiness.awaited.remove(&name);
         }
     }
 

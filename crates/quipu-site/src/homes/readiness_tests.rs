@@ -135,6 +135,19 @@ fn a_restored_home_waits_for_every_member_or_for_its_operator() {
     }
 }
 
+/// Oslo can have received lost decisions from tokyo since its report, and tokyo can have lost them.
+#[test]
+fn a_restored_home_does_not_rely_on_the_report_of_an_ended_link() {
+    let (backup, _) = history(&["tokyo", "oslo"]);
+    let mut paris = Running::start("paris", &backup, &[], true);
+    paris.hear_of(&store("oslo", 1, &backup));
+    paris.step(Input::Unlinked("oslo".into()));
+    paris.hear_of(&store("tokyo", 1, &backup));
+    assert!(!paris.decides_after(60_000));
+    paris.hear_of(&store("oslo", 1, &backup));
+    assert!(paris.decides_after(0));
+}
+
 #[test]
 fn a_backup_from_before_other_sites_joined_waits_for_them() {
     let (backup, later) = history(&[]);
