@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quipu_site::{Outcome, Place, SEVERAL, Task};
+use quipu_site::{Log, Outcome, Place, SEVERAL, Task};
 use quipu_store::{Command, Output, play};
 use serde_bytes::ByteBuf;
 
@@ -72,6 +72,7 @@ impl Session {
         {
             server.unblock(*number);
             self.asked = None;
+            self.client.decided.set(Some((server.shard.range, server.log.end())));
         }
         self.abandon(server);
         // The reply waits until the log has the result, and everything that the home knew.

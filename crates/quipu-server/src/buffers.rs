@@ -140,18 +140,6 @@ impl Budget {
         self.total.get() as u64
     }
 
-    /// Yields until the evicted clients have freed their memory. All clients that are ready would otherwise run before them.
-    pub(crate) async fn wait_for_evictions(&self) {
-        while self.is_evicting() {
-            yield_now().await;
-        }
-    }
-
-    #[inline]
-    pub(crate) fn is_evicting(&self) -> bool {
-        self.evicting.get() > 0
-    }
-
     /// Returns the limit of all buffers together.
     fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
@@ -217,6 +205,14 @@ impl Buffers {
     pub(crate) fn set(&self, buffer: Buffer, bytes: usize) {
         let old = self.sizes[buffer as usize].replace(bytes);
         self.budget.total.update(|total| total - old + bytes);
+    }
+
+    /// Yields until the evicted clients have freed their memory. All clients that are ready would otherwise run before them.
+    #[inline]
+    pub(crate) async fn wait_for_evictions(&self) {
+        while self.budget.evicting.get() > 0 {
+            yield_now().await;
+        }
     }
 
     pub(crate) fn total(&self) -> usize {

@@ -201,10 +201,7 @@ pub(crate) async fn turn(
     session.client.heard.set(server.borrow().site.store.now());
     let mut done = 0;
     loop {
-        if server.borrow().budget.is_evicting() {
-            let budget = Rc::clone(&server.borrow().budget);
-            budget.wait_for_evictions().await;
-        }
+        session.client.buffers.wait_for_evictions().await;
         let stop = {
             let mut server = server.borrow_mut();
             session.out.set_limit(outgoing.room(server.reply_limit(&session.client)));

@@ -101,6 +101,7 @@ pub(crate) async fn accept(
     way: Way,
     hello: Vec<u8>,
 ) -> io::Result<()> {
+    let _connection = Rc::clone(&server.borrow().connections);
     let theirs = match read_hello(&hello) {
         Ok(theirs) => theirs,
         Err(error) => {
@@ -155,6 +156,7 @@ async fn greet(
     way: Way,
     ours: &Hello,
 ) -> io::Result<()> {
+    let _connection = Rc::clone(&server.borrow().connections);
     let binding = way.binding();
     let theirs: ByteBuf =
         receive(&mut reader, STRANGERS_LONGEST).await.map_err(|error| match error.kind() {

@@ -44,6 +44,8 @@ pub(crate) struct Held {
     position: Option<u64>,
     /// The client's changes are in the log before this position.
     wrote: u64,
+    /// A result for the client may be in the log before this position, although its command made no later frame.
+    decided: u64,
 }
 
 impl Outgoing {
@@ -155,11 +157,17 @@ impl Server {
 
     /// Makes replies wait for the log of the entered shard. Returns false if they need not.
     pub(crate) fn hold_reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) -> bool {
+        let client = &outgoing.outbox.client;
+        let decided = client.decided.get().filter(|(range, _)| *range == self.shard.range);
+        if decided.is_some() {
+            client.decided.set(None);
+        }
+        let decided = decided.map_or(0, |(_, end)| end);
         let must_wait =
             matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.log.disk().written();
         if must_wait {
             outgoing.hold();
-            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote });
+            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
             self.changed.notify_one();
         }
         must_wait
@@ -190,7 +198,7 @@ impl Server {
         self.held.retain(|held| {
             let Some(position) = held.position else { return true };
             // A command that changed nothing has not made a frame.
-            let least = if held.wrote <= position { held.wrote } else { 0 };
+            let least = if held.wrote <= position { held.wrote } else { held.decided };
             let is_due = durable.done >= position || durable.is_stuck && durable.done >= least;
             if is_due {
                 held.outgoing.release();

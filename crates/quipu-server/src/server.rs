@@ -124,6 +124,8 @@ pub(crate) struct Client {
     pub(crate) messages: OnceCell<UnboundedSender<Message>>,
     pub(crate) state: Cell<ClientState>,
     pub(crate) block: Cell<Block>,
+    /// The range and the end of its log when the latest result arrived, until the reply is handed over.
+    pub(crate) decided: Cell<Option<(u16, u64)>>,
     /// True if the next command waits for room in a queue of published messages.
     pub(crate) is_throttled: Cell<bool>,
     /// Wakes the client if `CLIENT UNBLOCK` has changed `block`, or there is an element for it.
@@ -394,6 +396,8 @@ impl Server {
         }
         self.reports.log(problem.as_deref());
         // Keys that have just expired are reported before they are removed.
+        let is_connected = Rc::strong_count(&self.connections) > 1;
+        self.site.expect_link(is_connected);
         self.set_time();
         self.report_clock();
         self.report_expired();

@@ -39,6 +39,8 @@ pub(crate) struct Shard {
     /// The connections to other sites.
     pub(crate) links: BTreeMap<NodeName, Link>,
     pub(crate) ended_links: BTreeMap<NodeName, EndedLink>,
+    /// Every connection to another site holds a copy, from its handshake on.
+    pub(crate) connections: Rc<()>,
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedSender<String>,
     /// Requests to the engine of the journal, and the other end for the task that carries them out.
@@ -98,6 +100,7 @@ impl Shard {
             log,
             links: BTreeMap::new(),
             ended_links: BTreeMap::new(),
+            connections: Rc::new(()),
             dials,
             asks,
             asked: Some(asked),

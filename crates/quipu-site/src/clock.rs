@@ -26,10 +26,10 @@ const FORMAT: u8 = 6;
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
 
-/// Longest time for which a site waits for another one's clock, in milliseconds: without a link, with one, and after a reading
-/// that is either very late or from a clock that is far behind.
+/// Longest time for which a site waits for another one's clock, in milliseconds: without a connection, with one, and after a
+/// reading that is either very late or from a clock that is far behind.
 const LINK_TIMEOUT: u64 = 2000;
-const READING_TIMEOUT: u64 = 5000;
+const READING_TIMEOUT: u64 = 15_000;
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
 /// Most changes of the clock's state that wait for the operator's log.
@@ -66,6 +66,8 @@ pub(crate) struct Clock {
     /// The time at which the site's time stands, and the steady clock since which the site waits for a reading.
     unverified: Option<Now>,
     links: BTreeMap<NodeName, Link>,
+    /// True while a handshake with another site may be running.
+    expects_link: bool,
     state: ClockState,
     events: Vec<ClockState>,
 }
@@ -95,6 +97,11 @@ impl Site {
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.clock.unverified.is_some()
+    }
+
+    /// Tells the site whether its world has a connection to another one. On a slow link, the handshake alone takes seconds.
+    pub const fn expect_link(&mut self, is_connected: bool) {
+        self.clock.expects_link = is_connected;
     }
 
     /// Returns the state of the site's clock.
@@ -288,7 +295,7 @@ impl Site {
             return;
         }
         let (is_loading, is_alone) = (self.is_loading(), self.others().is_empty());
-        let is_linked = self.peers().any(|(_, peer)| peer.is_linked());
+        let is_linked = self.clock.expects_link || self.peers().any(|(_, peer)| peer.is_linked());
         let (Some(rule), Some(since)) = (&mut self.clock.rule, &mut self.clock.unverified) else { return };
         let timeout = match is_linked {
             true if self.clock.links.values().any(|link| link.heard.is_some()) => ROUND_TRIP_TIMEOUT,

@@ -236,7 +236,7 @@ impl Server {
 /// that, or after a timeout.
 pub(crate) async fn close_all(server: &Handle) {
     /// The time limits for all links, and for a link without progress, in milliseconds.
-    const TIMEOUT: u64 = 3000;
+    const TIMEOUT: u64 = 10_000;
     const IDLE_TIMEOUT: u64 = 500;
     for link in server.borrow_mut().links.values_mut().filter(|link| link.has_signals) {
         link.push_published(Signal::Closing.encode());
@@ -249,5 +249,16 @@ pub(crate) async fn close_all(server: &Handle) {
         |server: &Server| server.links.values().any(is_draining) || server.feeds().any(Feed::is_draining);
     while steady() - begin < TIMEOUT && has_more(&server.borrow()) {
         tokio::time::sleep(super::PACE).await;
+    }
+    let server = server.borrow();
+    for (name, link) in &server.links {
+        let is_published =
+            |message: &&[u8]| matches!(Message::decode(message), Some(Message::Published { .. }));
+        let count = link.queues.undelivered().filter(is_published).count();
+        if count > 0 {
+            server
+                .reports
+                .tell(Level::Warning, format!("the stop drops up to {count} published messages for {name}"));
+        }
     }
 }

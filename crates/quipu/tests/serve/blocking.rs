@@ -184,3 +184,22 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
         paris.client().until("LLEN jobs", |reply| reply == ":1");
     }
 }
+
+#[test]
+fn a_home_with_a_full_disk_hands_out_no_element() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let mut workers: Vec<Client> =
+        (1..=5).map(|count| begin(&paris, "BLPOP jobs 0", &paris, count)).collect();
+    paris.limit_files("0");
+    tokyo.client().expect(&[("RPUSH jobs a a a a a", ":5")]);
+    paris.until_reported("the write-ahead log cannot be written");
+    let clients = paris.client().call("CLIENT LIST");
+    let is_served =
+        |line: &&str| line.contains("cmd=blpop") && line.contains(" omem=0 ") && !line.contains("flags=b");
+    assert_eq!(clients.split("\\n").filter(is_served).count(), 0, "{clients}");
+    paris.limit_files("unlimited");
+    for worker in &mut workers {
+        assert_eq!(worker.reply(), "*[\"jobs\" \"a\"]");
+    }
+}

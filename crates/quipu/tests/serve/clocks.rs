@@ -1,8 +1,9 @@
 //! Servers whose clocks are wrong, through libfaketime.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
+use crate::proxy::Proxy;
+use crate::tools::write_script;
 use crate::{Folder, Site, program};
 
 /// A host whose wall clock can be set.
@@ -19,8 +20,7 @@ impl Host {
             host.0.0.join("offset").display(),
             program().display(),
         );
-        std::fs::write(host.program(), script).unwrap();
-        std::fs::set_permissions(host.program(), PermissionsExt::from_mode(0o755)).unwrap();
+        write_script(&host.program(), &script);
         host
     }
 
@@ -82,4 +82,22 @@ fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become
         assert!(tokyo.client().call("QUIPU.HOME").contains("paris"));
         expect_ttl(&tokyo, "old");
     }
+}
+
+#[test]
+#[ignore = "needs libfaketime"]
+fn a_site_that_starts_with_a_wrong_clock_waits_for_a_slow_handshake() {
+    let (host, proxy) = (Host::new("+0"), Proxy::start());
+    let address = format!("127.0.0.1:{}", proxy.port);
+    let paris = Site::start("paris", &format!("--announce {address}"));
+    proxy.lead_to(paris.port);
+    paris.client().expect(&[("SET quota 50 EX 600", "+OK")]);
+    let options = format!("--announce 127.0.0.1:0 --peer {address}");
+    let mut tokyo = Site::start_as(host.program().as_os_str(), "tokyo", &options);
+    tokyo.client().until("GET quota", |reply| reply == "\"50\"");
+    tokyo.stop();
+    host.set("+1h");
+    proxy.shape(1200, None);
+    tokyo.restart_as(host.program().as_os_str());
+    tokyo.client().expect(&[("INCR quota", ":51")]);
 }

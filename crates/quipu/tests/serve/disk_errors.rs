@@ -1,9 +1,9 @@
 //! Errors of the disk that the server survives are still reported.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use crate::tools::write_script;
 use crate::{Folder, Site, program, wait_for};
 
 /// A library that makes one `fdatasync` of the log fail for each time that the file `fail` is created.
@@ -34,10 +34,7 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
     let (wrapper, library) = (tools.0.join("quipu"), tools.0.join("sync.so"));
     let script =
         format!("#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n", library.display(), program().display());
-    // A file that this process has open for writing cannot be executed, and other tests' children inherit open files.
-    fs::write(tools.0.join("script"), script).unwrap();
-    assert!(Command::new("cp").arg(tools.0.join("script")).arg(&wrapper).status().unwrap().success());
-    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&wrapper, &script);
 
     let mut site = Site::start_as(wrapper.as_os_str(), "paris", "--fsync always");
     fs::write(site.folder.0.join("fail"), "").unwrap();

@@ -1,6 +1,7 @@
 //! Finds the other programs that some tests need.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// Returns the path of a program: one that `cargo xtask test` has put into `target/tools`, or one on the `PATH`.
 ///
@@ -11,6 +12,14 @@ pub(crate) fn tool(name: &str) -> PathBuf {
     let mut candidates = provided.into_iter().chain(std::env::split_paths(&path)).map(|path| path.join(name));
     let found = candidates.find(|path| path.is_file());
     found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask test` provides it"))
+}
+
+/// Creates an executable script. Another process writes it: the children of other tests inherit this one's open files, and a file
+/// that is open for writing cannot be executed.
+pub(crate) fn write_script(path: &Path, text: &str) {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"printf %s "$1" > "$0" && chmod +x "$0""#]).arg(path).arg(text);
+    assert!(shell.status().unwrap().success());
 }
 
 /// The directory with the programs and libraries that `cargo xtask test` provides.
