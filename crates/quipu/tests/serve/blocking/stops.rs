@@ -137,8 +137,9 @@ fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
     producer.until("RPUSH {foo}ready job", |reply| reply == ":1");
     let tokyo = start("tokyo", "0,1", proxy.port);
     let mut operator = tokyo.client();
-    operator.until("LPOP {foo}none", |reply| reply == "$-1");
     operator.until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", paris.port)));
+    // Once tokyo knows of paris, it redirects clients until it has announced the range itself.
+    operator.until("LPOP {foo}none", |reply| reply == "$-1");
     let [mut blocked, mut idle] = ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
     proxy.shape(200, None);
