@@ -11,6 +11,9 @@ use crate::site::{Effect, Now};
 use crate::tasks::Task;
 use crate::{Peer, Site};
 
+/// The first format whose releases send the key of a cancelled task.
+const CANCELS_WITH_KEY: u8 = 6;
+
 /// The requests of one site that have not run yet, and the results that it has not confirmed.
 #[derive(Default)]
 pub(super) struct Inbox {
@@ -127,6 +130,9 @@ impl Site {
         out: &mut Vec<Effect>,
     ) {
         let is_cancelled = task.commands.is_empty();
+        if is_cancelled && self.has_moved(asked.0.node, &task) {
+            return;
+        }
         let is_new = is_cancelled || self.runs_for_others(&task) && !self.queue.has(asked);
         if !is_new || self.store.is_answered(asked.0, asked.1) {
             return;
@@ -144,6 +150,13 @@ impl Site {
         } else {
             self.answer(asked, before, &reply);
         }
+    }
+
+    /// Returns true if another site is now the home of a cancelled task. That site may have run the task, so only it can say that
+    /// there is no result. The asking site turns to it once it knows of the move.
+    fn has_moved(&self, asker: NodeName, task: &Task) -> bool {
+        self.peer(asker).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY)
+            && self.home_of(task).is_some_and(|home| home != self.name().as_str())
     }
 
     /// Returns true if this site executes a task of another one.

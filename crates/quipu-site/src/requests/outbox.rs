@@ -117,7 +117,8 @@ impl Site {
     fn next_request(&mut self, home: NodeName, now: Now) -> Option<(u64, Task)> {
         let number = self.requests.outboxes.get_mut(&home)?.pop()?;
         let request = self.requests.open.get(&number)?;
-        let task = if request.ends() { Task::default() } else { self.current_task(request) };
+        let cancel = || Task { key: request.task.key.clone(), ..Task::default() };
+        let task = if request.ends() { cancel() } else { self.current_task(request) };
         let waits = request.waits && !request.ends();
         let requests = &mut self.requests;
         let request = requests.open.get_mut(&number)?;

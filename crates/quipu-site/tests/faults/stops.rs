@@ -2,6 +2,13 @@
 
 use crate::world::World;
 
+/// A site that knows only an earlier move cancels a request at the former home, after the present one has taken an element for it.
+#[test]
+fn a_former_home_does_not_answer_a_cancellation() {
+    let class = crate::CLASSES.into_iter().find(|class| class.name == "clean stops and lost messages");
+    assert_eq!(crate::run(class.expect("the class exists"), 2276, None), Ok(()));
+}
+
 /// Longest time that a stopping site needs to drain its requests, or to pass its changes on, in milliseconds.
 const MAX_DRAIN: u64 = 60_000;
 
