@@ -190,7 +190,7 @@ impl PendingList {
 }
 
 /// The name of a consumer.
-type Name = SmallVec<[u8; 48]>;
+type Name = SmallVec<[u8; 64]>;
 
 /// The content of the indexes for one entry.
 #[derive(PartialEq)]
