@@ -53,7 +53,7 @@ fn info_and_metrics_count_what_clients_do() {
 fn info_shows_a_member_that_was_absent_since_the_start() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
-    paris.client().until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
+    tokyo.until_member();
     tokyo.stop();
     paris.stop();
     paris.restart();

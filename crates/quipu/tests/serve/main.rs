@@ -102,6 +102,13 @@ impl Site {
         site
     }
 
+    /// Waits until this site is a member, and another site has that in its log.
+    fn until_member(&self) {
+        let mut client = self.client();
+        client.until("SET member 1", |reply| reply == "+OK");
+        client.expect(&[("DEL member", ":1"), ("WAIT 1 0", ":1")]);
+    }
+
     fn client(&self) -> Client {
         Client::connect(self.port)
     }

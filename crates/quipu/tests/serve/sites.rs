@@ -307,7 +307,7 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
     let mut sites = vec![Site::start("paris", "")];
     sites[0].client().expect(&[("SADD set old gone", ":2"), ("INCRBY n 1", ":1")]);
     sites.push(Site::join("tokyo", &sites[0]));
-    sites[0].client().until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
+    sites[1].until_member();
     sites.iter_mut().for_each(Site::kill);
     let mut heirs = Vec::new();
     for (site, (other, heir)) in sites.iter_mut().zip([("tokyo", "oslo"), ("paris", "rome")]) {

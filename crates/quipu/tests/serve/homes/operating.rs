@@ -48,7 +48,7 @@ fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
     let tokyo = Site::start("tokyo", &options);
     proxy.lead_to(tokyo.port);
     until_info(&tokyo, "site=paris,status=up");
-    sync(&tokyo, &paris);
+    tokyo.until_member();
     (paris, tokyo, proxy)
 }
 
