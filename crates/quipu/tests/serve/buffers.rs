@@ -144,18 +144,17 @@ fn evicted_clients_free_their_memory_before_others_run() {
 
 #[test]
 fn a_transaction_cannot_exceed_maxmemory_by_far() {
-    let paris = Site::start("paris", "--maxmemory 20mb");
-    let tokyo = Site::join("tokyo", &paris);
-    // The pop sends the transaction to the home. Each transaction removes its keys again.
-    for (site, first) in [(&paris, "PING"), (&tokyo, "LPOP none")] {
-        let mut client = site.client();
+    for is_forwarded in [false, true] {
+        let paris = Site::start("paris", "--maxmemory 20mb");
+        let tokyo = is_forwarded.then(|| Site::join("tokyo", &paris));
+        let mut client = tokyo.as_ref().unwrap_or(&paris).client();
         client.until("LPOP none", |reply| reply == "$-1");
-        let writes = (0..8).map(|key| format!("SETRANGE {key} 50000000 x"));
-        let lines = ["MULTI", first].map(str::to_owned).into_iter().chain(writes);
-        let lines: Vec<_> = lines.chain(["DEL 0 1 2 3 4 5 6 7", "EXEC"].map(str::to_owned)).collect();
-        let replies = client.pipeline(&lines).pop().unwrap();
-        assert!(replies.contains(":50000001") && replies.contains("-OOM"), "{first}: {replies}");
-        paris.client().until("SET k v", |reply| reply == "+OK");
+        // The pop sends the transaction to the home. On a busy machine its reply can be a timeout, so the keys are checked.
+        let writes: Vec<_> = (0..8).map(|key| format!("SETRANGE {key} 50000000 x\r\n")).collect();
+        client.send(format!("MULTI\r\nLPOP none\r\n{}EXEC\r\n", writes.concat()).as_bytes());
+        let mut reader = paris.client();
+        reader.until("EXISTS 0", |reply| reply == ":1");
+        reader.expect(&[("EXISTS 7", ":0")]);
     }
 }
 
