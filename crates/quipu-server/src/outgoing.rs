@@ -115,7 +115,8 @@ impl Outgoing {
                 bytes.clear();
                 bytes.shrink_to(ROOM);
                 self.sent.set(0);
-                self.outbox.client.buffers.set(Buffer::Output, 0);
+                let kept = if let WriteEnd::Memory(sent) = &self.socket { sent.borrow().len() } else { 0 };
+                self.outbox.client.buffers.set(Buffer::Output, kept);
             }
             Ok(sent) => self.sent.update(|before| before + sent),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

@@ -274,7 +274,8 @@ async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
         (_, reply) => json!(reply),
     };
     let event = json!(Event { key: Text(key), r#type, value });
-    Some(format!("data: {event}\n\n").into())
+    // The budget of clients counts the length, so the event must have no spare capacity.
+    Some(format!("data: {event}\n\n").into_bytes().into_boxed_slice().into())
 }
 
 /// Returns the fields in the reply of `HSCAN`.

@@ -225,7 +225,8 @@ async fn converse(
     respond: &dyn Fn(hyper::Request<Incoming>) -> Responding,
 ) {
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(timeout);
+    // Without `writev`, hyper copies a response into a buffer of up to twice its size, which no limit counts.
+    builder.timer(TokioTimer::new()).header_read_timeout(timeout).writev(true);
     // An error of one connection has no effect on others.
     let _ = builder.serve_connection(TokioIo::new(join(reader, writer)), service_fn(respond)).await;
 }

@@ -1,7 +1,7 @@
 //! Limits on request bodies, and timeouts for clients that stop sending a body or reading a response.
 
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -21,6 +21,9 @@ const MAX_BODY: usize = 64 << 20;
 
 /// The maximum number of JSON values in a body. A value of two bytes takes about a hundred once it is parsed.
 const MAX_VALUES: usize = 2_000_000;
+
+/// The parts of a response up to this size are sent in one write.
+const MAX_JOINED: usize = 64 << 10;
 
 /// A body gets one more second for this many bytes, so that a slow upload completes and a trickle does not.
 const BYTES_PER_SECOND: usize = 1 << 10;
@@ -105,6 +108,19 @@ impl AsyncWrite for TimedWriter<'_> {
             self.buffers.set(Buffer::Response, self.buffers.get(Buffer::Response).saturating_sub(sent));
         }
         self.timed(cx, poll)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut parts = parts.iter().map(|part| &**part).filter(|part| !part.is_empty());
+        if parts.clone().map(<[u8]>::len).sum::<usize>() <= MAX_JOINED {
+            self.poll_write(cx, &parts.collect::<Vec<_>>().concat())
+        } else {
+            self.poll_write(cx, parts.next().unwrap_or_default())
+        }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
