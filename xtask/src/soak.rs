@@ -35,8 +35,8 @@ struct Sample {
 /// The resources of a site in one phase. Buffers fill and logs are compacted in cycles, so extremes are compared.
 #[derive(Clone, Copy, Debug)]
 struct Phase {
-    least_memory: f64,
-    most_disk: f64,
+    min_memory: f64,
+    max_disk: f64,
     cpu_seconds: f64,
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let verdicts = sites.map(|(name, _, samples)| {
         let phases = phases(&samples);
         for (number, phase) in (1..).zip(&phases) {
-            let (memory, disk) = (phase.least_memory / 1e6, phase.most_disk / 1e6);
+            let (memory, disk) = (phase.min_memory / 1e6, phase.max_disk / 1e6);
             println!("{name}  {number:>5}  {memory:>9.2} MB  {disk:>6.0} MB  {:>6.1} s", phase.cpu_seconds);
         }
         judge(&phases).map_err(|problem| format!("{name}: {problem}"))
@@ -105,8 +105,8 @@ fn sample(port: u16, directory: &Path) -> Option<Sample> {
 
 fn phases(samples: &[Sample]) -> Vec<Phase> {
     let phase = |samples: &[Sample]| Phase {
-        least_memory: samples.iter().map(|sample| sample.memory).fold(f64::INFINITY, f64::min),
-        most_disk: samples.iter().map(|sample| sample.disk).fold(0.0, f64::max),
+        min_memory: samples.iter().map(|sample| sample.memory).fold(f64::INFINITY, f64::min),
+        max_disk: samples.iter().map(|sample| sample.disk).fold(0.0, f64::max),
         cpu_seconds: samples[samples.len() - 1].cpu_seconds - samples[0].cpu_seconds,
     };
     samples.chunks_exact((samples.len() / PHASES).max(1)).take(PHASES).map(phase).collect()
@@ -114,9 +114,9 @@ fn phases(samples: &[Sample]) -> Vec<Phase> {
 
 fn judge(phases: &[Phase]) -> Result<(), &'static str> {
     let [_, early, _, late] = phases else { return Err("the run is too short") };
-    if late.least_memory > early.least_memory + MEMORY_GROWTH {
+    if late.min_memory > early.min_memory + MEMORY_GROWTH {
         Err("memory grows")
-    } else if late.most_disk > early.most_disk * DISK_GROWTH {
+    } else if late.max_disk > early.max_disk * DISK_GROWTH {
         Err("the data directory grows")
     } else if late.cpu_seconds > early.cpu_seconds * CPU_GROWTH {
         Err("the CPU time per job grows")

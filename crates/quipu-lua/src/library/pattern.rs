@@ -26,7 +26,7 @@ type Found = Result<Option<usize>, Problem>;
 /// A position in the text and one in the pattern.
 type Place = (usize, usize);
 
-/// What to do if the rest of the pattern does not match. `s` is a position in the text, `p` one in the pattern.
+/// A backtracking point, resumed if the rest of the pattern fails. `s` is a position in the text, `p` one in the pattern.
 enum Retry {
     /// Continues at `s`, and then at each earlier position down to `least`.
     Shorter { least: usize, s: usize, p: usize },

@@ -23,7 +23,7 @@ const SYNC_EVERY: Duration = Duration::from_secs(1);
 const SYNC_AFTER: u64 = 8 << 20;
 
 /// Number of unsynced bytes at which writing waits for the sync.
-const MOST_UNSYNCED: u64 = 64 << 20;
+const MAX_UNSYNCED: u64 = 64 << 20;
 
 /// The thread that writes the log.
 pub(super) struct Worker {
@@ -77,7 +77,7 @@ impl Worker {
 
     /// Writes what was added, and syncs it if that is due or `is_asked`.
     fn work(&mut self, is_asked: bool) {
-        self.end_sync(self.unsynced() >= MOST_UNSYNCED);
+        self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
         self.insist(|worker| worker.state.write(Writer::write));
         self.state.note_logs();

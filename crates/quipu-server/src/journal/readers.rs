@@ -176,7 +176,7 @@ impl Sender<'_> {
     }
 }
 
-/// What a read replica has received from one site.
+/// The state of the messages that a read replica has received from one site.
 #[derive(Default)]
 struct Source {
     next: Option<u64>,

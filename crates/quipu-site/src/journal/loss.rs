@@ -15,7 +15,7 @@ const LOST: &str = "the shared log has lost messages that no snapshot covers: wa
 /// Time for which a site leaves the snapshot to the first site and waits for links, in milliseconds.
 const DELAY: u64 = 3000;
 
-/// What the engine has removed, and what that means for this site.
+/// The messages that the engine has removed, and their effect on this site.
 #[derive(Default)]
 pub(super) struct Loss {
     /// The highest position that the engine no longer has.
