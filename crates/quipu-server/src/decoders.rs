@@ -300,7 +300,7 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
         from = next;
     }
     copy.extend(Message::CopyEnd(version).encode());
-    let report = Message::Report { life: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
+    let report = Message::Report { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
     let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
     vec![copy, report.encode().into_iter().chain(frames).collect()]
 }
@@ -313,14 +313,14 @@ const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM
 /// Returns the frames of two sites, one of which starts several times, and the final store.
 fn talk() -> (Vec<Vec<u8>>, Store) {
     let (mut frames, mut site) = (Vec::<Vec<u8>>::new(), Site::new());
-    for (name, life) in [("oslo", 1), ("oslo", 2), ("rome", 1), ("oslo", 3)] {
-        site.store = Store::new(ReplicaId::new(NodeName::new(name), life), life);
+    for (name, incarnation) in [("oslo", 1), ("oslo", 2), ("rome", 1), ("oslo", 3)] {
+        site.store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), incarnation);
         site.store.write_format(FORMAT);
         for frame in &frames {
             assert_eq!(site.store.receive(frame), Ok(Receipt::Applied), "a frame of one's own");
         }
         let version = site.store.version();
-        site.store.fold_earlier_lives(&version);
+        site.store.fold_earlier_incarnations(&version);
         for command in COMMANDS.split('|') {
             site.call(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
             frames.extend(site.store.take_frames().map(|frame| frame.bytes));

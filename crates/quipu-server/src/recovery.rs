@@ -41,7 +41,7 @@ pub(crate) struct Recovered {
 }
 
 /// Reads the data folder, or creates it.
-pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovered, StartError> {
+pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
     let failed = |path: &Path| {
         let path = path.to_path_buf();
         move |error: io::Error| StartError::Data { path, error }
@@ -51,13 +51,13 @@ pub(crate) fn recover(config: &Config, dir: &Path, life: u64) -> Result<Recovere
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
     let files = Folder(dir.to_path_buf());
     let (site, former) = site_name(config, &files)?;
-    let me = ReplicaId::new(NodeName::new(&site), life);
+    let me = ReplicaId::new(NodeName::new(&site), incarnation);
     let unreadable = |error| StartError::Folder { path: dir.to_path_buf(), error };
     if has_lost_manifest(&files).map_err(failed(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
     let Found { mut content, tail, lacks_copy, is_torn, mut notes } =
-        open(&files, me, life).map_err(unreadable)?;
+        open(&files, me, incarnation).map_err(unreadable)?;
     if lacks_copy && config.peers.is_empty() {
         return Err(StartError::LacksCopy(dir.to_path_buf()));
     }

@@ -24,7 +24,7 @@ impl Site {
             let unlinked = peer.and_then(|peer| peer.unlinked).unwrap_or(started);
             Some(match &self.journal {
                 None => unlinked,
-                // An older release can read the journal without a sign of life.
+                // An older release can read the journal without a sign of incarnation.
                 Some(_) if self.store.format() < HEARTBEATS => self.store.now(),
                 Some(journal) => unlinked.max(journal.silent_since(*name)),
             })

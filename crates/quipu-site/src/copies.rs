@@ -148,7 +148,7 @@ impl Site {
         room: usize,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
-        let (life, flushes) = (self.store.id(), self.store.flushes());
+        let (incarnation, flushes) = (self.store.id(), self.store.flushes());
         let Some(peer) = self.peers.get_mut(&name) else { return Ok(()) };
         let from = match peer.sending {
             Sending::Nothing => return Ok(()),
@@ -157,10 +157,10 @@ impl Site {
                 peer.copied = self.store.version();
                 let head = self.store.copy_head();
                 out.push(Effect::Send(name, Message::CopyHead(Bytes::new(&head)).encode()));
-                peer.sending = Sending::Piece(Cursor::default(), life, flushes);
+                peer.sending = Sending::Piece(Cursor::default(), incarnation, flushes);
                 return Ok(());
             }
-            Sending::Piece(_, source, _) if source != life => {
+            Sending::Piece(_, source, _) if source != incarnation => {
                 let text = "snapshot transfer aborted: this site is itself loading one".to_owned();
                 return Err(Reason { text, is_for_both: false });
             }
@@ -173,7 +173,7 @@ impl Site {
         };
         let (piece, next) = self.store.copy_piece(from, room);
         out.push(Effect::Send(name, Message::CopyPiece(Bytes::new(&piece)).encode()));
-        peer.sending = next.map_or(Sending::Nothing, |next| Sending::Piece(next, life, flushes));
+        peer.sending = next.map_or(Sending::Nothing, |next| Sending::Piece(next, incarnation, flushes));
         if next.is_none() {
             let version = wire::encode(&self.store.version());
             out.push(Effect::Send(name, Message::CopyEnd(Bytes::new(&version)).encode()));
@@ -182,8 +182,8 @@ impl Site {
     }
 
     pub(crate) fn receive_head(&mut self, name: NodeName, head: &[u8]) -> Result<(), FrameError> {
-        let life = ReplicaId::new(self.name(), self.rng.u64(..));
-        let store = Store::restore(life, self.rng.u64(..), head)?;
+        let incarnation = ReplicaId::new(self.name(), self.rng.u64(..));
+        let store = Store::restore(incarnation, self.rng.u64(..), head)?;
         if let Some(peer) = self.peers.get_mut(&name) {
             peer.receiving = Some(Box::new(store));
         }

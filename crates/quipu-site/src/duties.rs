@@ -1,4 +1,4 @@
-//! Periodic work: expiry, sums of earlier lives, the part of the log that is still needed, missing values and links.
+//! Periodic work: expiry, sums of earlier incarnations, the part of the log that is still needed, missing values and links.
 
 use std::num::NonZeroU64;
 
@@ -102,7 +102,7 @@ impl Site {
         out.push(Effect::DropLogBefore(needed.min(self.copies.newest())));
     }
 
-    /// Lets the store fold the steps of this site's earlier lives, once all members have them. A site without others could
+    /// Lets the store fold the steps of this site's earlier incarnations, once all members have them. A site without others could
     /// be a copy of another such site, and both would fold the same steps.
     fn fold(&mut self, others: &[NodeName]) {
         let was_level = |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.was_level);
@@ -110,7 +110,7 @@ impl Site {
             && others.iter().all(was_level)
             && let Some(at_start) = self.at_start.take()
         {
-            self.store.fold_earlier_lives(&at_start);
+            self.store.fold_earlier_incarnations(&at_start);
         }
     }
 
@@ -125,7 +125,8 @@ impl Site {
             // A site can have flushed before it was forgotten, and return.
             let versions = self.peers.values().map(|peer| &peer.version).chain(self.forgotten.values());
             let versions: Vec<&VersionVector> = versions.collect();
-            let has_change = |life, number| versions.iter().all(|version| version.of(life) >= number);
+            let has_change =
+                |incarnation, number| versions.iter().all(|version| version.of(incarnation) >= number);
             self.store.forget_recent(has_change, versions.is_empty());
         }
         drop(self.store.take_remains());
@@ -162,11 +163,11 @@ impl Site {
     /// Returns the changes that this site and all others have.
     fn known_by_all(&self, others: &[NodeName]) -> VersionVector {
         let mut common = VersionVector::default();
-        for (life, number) in self.store.version().iter() {
+        for (incarnation, number) in self.store.version().iter() {
             let known =
-                others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.version.of(life)));
+                others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.version.of(incarnation)));
             if let Some(least) = NonZeroU64::new(known.min().unwrap_or(number).min(number)) {
-                common.join(&VersionVector::up_to(Dot::new(life, least)));
+                common.join(&VersionVector::up_to(Dot::new(incarnation, least)));
             }
         }
         common
@@ -212,7 +213,9 @@ mod tests {
             let now = Now { wall, steady: wall };
             let version = wire::encode(version);
             let version = Bytes::new(&version);
-            let report = Message::Report { life: hello.life, version, time, sent: wall, arrived: 0 }.encode();
+            let report =
+                Message::Report { incarnation: hello.incarnation, version, time, sent: wall, arrived: 0 }
+                    .encode();
             for input in [Input::Received(NodeName::new("tokyo"), &report), Input::Tick] {
                 paris.step(input, &mut log, now, &mut out);
             }
@@ -246,7 +249,9 @@ mod tests {
         let members = since.map(|since| ("oslo", 1000 * since)).into_iter().collect();
         let away = Message::Away { time, members }.encode();
         let version = Bytes::new(&version);
-        let report = Message::Report { life: hello.life, version, time, sent: time, arrived: 0 }.encode();
+        let report =
+            Message::Report { incarnation: hello.incarnation, version, time, sent: time, arrived: 0 }
+                .encode();
         for message in [&away, &report] {
             run(&mut paris, 60, &[b"PING"], Input::Received("tokyo".into(), message));
         }
@@ -282,7 +287,9 @@ mod tests {
         assert!(!is_one_change(&mut paris));
         let version = wire::encode(&paris.store.version());
         let version = Bytes::new(&version);
-        let report = Message::Report { life: hello.life, version, time: 0, sent: 0, arrived: 0 }.encode();
+        let report =
+            Message::Report { incarnation: hello.incarnation, version, time: 0, sent: 0, arrived: 0 }
+                .encode();
         let input = Input::Received(NodeName::new("tokyo"), &report);
         paris.step(input, &mut MemoryLog::default(), Now::default(), &mut Vec::new());
         assert!(is_one_change(&mut paris));

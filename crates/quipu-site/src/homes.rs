@@ -123,7 +123,7 @@ impl Site {
             return;
         }
         self.recheck(now);
-        // An earlier life may have taken the home already, and passed it on.
+        // An earlier incarnation may have taken the home already, and passed it on.
         if self.has_lost_changes() {
             return;
         }

@@ -68,9 +68,9 @@ pub(crate) struct Journal {
     /// True if the site appends nothing.
     only_reads: bool,
     stage: Stage,
-    /// The frames of the journal, as if it were a site. It gets another life in each session.
+    /// The frames of the journal, as if it were a site. It gets another incarnation in each session.
     progress: Progress,
-    life: u64,
+    incarnation: u64,
     /// The changes that were read in the journal. What was only appended can be lost when a session ends.
     seen: VersionVector,
     /// The position of the last message that was read, and its checksum if it is known.
@@ -140,8 +140,8 @@ struct Head<'a> {
     /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the cluster that its site
     /// founds.
     cluster: u64,
-    /// The life of the site.
-    life: ReplicaId,
+    /// The incarnation of the site.
+    incarnation: ReplicaId,
     /// A number that makes the message another one than all others. Otherwise the loss of what came before could be overlooked.
     number: u64,
     /// The newest copy that the site has made: its position and encoded version.
@@ -155,7 +155,7 @@ impl Journal {
             only_reads,
             stage: Stage::Away,
             progress: Progress::default(),
-            life: 0,
+            incarnation: 0,
             seen: VersionVector::default(),
             read: (0, None),
             loss: Loss::default(),
@@ -206,8 +206,8 @@ impl Journal {
 
     /// Notes that the journal has these changes.
     fn has(&mut self, version: &VersionVector, now: Now) {
-        let life = ReplicaId::new(NodeName::new(ON_JOURNAL), self.life);
-        self.progress.has(life, version, now.steady, now.steady);
+        let incarnation = ReplicaId::new(NodeName::new(ON_JOURNAL), self.incarnation);
+        self.progress.has(incarnation, version, now.steady, now.steady);
     }
 
     /// Notes changes that were read in the journal or in its copy.
@@ -225,7 +225,7 @@ impl Journal {
 
     /// Takes back what the site thought of messages that it has not read.
     fn begin_progress(&mut self, now: Now) {
-        self.life += 1;
+        self.incarnation += 1;
         let seen = std::mem::take(&mut self.seen);
         self.has(&seen, now);
         self.seen = seen;
@@ -336,7 +336,7 @@ impl Site {
 
     /// Returns the beginning of a message's content. A site without a cluster names the one that it would found.
     fn journal_head(&mut self, founded: u64) -> Vec<u8> {
-        let (cluster, life) = (self.cluster(), self.store.id());
+        let (cluster, incarnation) = (self.cluster(), self.store.id());
         let cluster = if cluster == 0 { founded } else { cluster };
         let time = self.store.now();
         let number = self.with_journal(|journal| {
@@ -347,7 +347,7 @@ impl Site {
         let number = number.unwrap_or_default();
         let copied = self.journal.as_mut().and_then(|journal| journal.copied.as_ref()?.to_announce());
         let copied = copied.as_ref().map(|(position, version)| (*position, Bytes::new(version)));
-        postcard::to_allocvec(&Head { cluster, life, number, copied }).expect("a head can be encoded")
+        postcard::to_allocvec(&Head { cluster, incarnation, number, copied }).expect("a head can be encoded")
     }
 
     fn note_appended(&mut self, position: u64, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
@@ -446,7 +446,7 @@ impl Site {
             let version = wire::decode(version).map_err(|_| damaged(postcard::Error::SerdeDeCustom))?;
             self.with_journal(|journal| journal.note_copy(position, version, false, now));
         }
-        let (mut last, is_own) = (VersionVector::default(), head.life == self.store.id());
+        let (mut last, is_own) = (VersionVector::default(), head.incarnation == self.store.id());
         if is_own {
             self.with_journal(|journal| journal.heartbeats.note_own(head.number));
         }
@@ -455,7 +455,9 @@ impl Site {
             rest = more;
             let frame = Frame::from_bytes(bytes.to_vec())?;
             let journal = self.journal.as_ref();
-            let seen = journal.map_or(0, |journal| journal.seen.of(frame.life)).max(last.of(frame.life));
+            let seen = journal
+                .map_or(0, |journal| journal.seen.of(frame.incarnation))
+                .max(last.of(frame.incarnation));
             // A message that comes late can follow others that the engine has lost.
             if frame.first <= seen + 1 {
                 last.join(&up_to(&frame));
@@ -469,8 +471,8 @@ impl Site {
     }
 }
 
-/// Returns the version of everything up to a frame of one life.
+/// Returns the version of everything up to a frame of one incarnation.
 fn up_to(frame: &Frame) -> VersionVector {
-    let dot = NonZeroU64::new(frame.last).map(|number| Dot::new(frame.life, number));
+    let dot = NonZeroU64::new(frame.last).map(|number| Dot::new(frame.incarnation, number));
     dot.map_or_else(VersionVector::default, VersionVector::up_to)
 }

@@ -40,7 +40,7 @@
 //! assert!(tokyo.store.has(b"likes"));
 //! ```
 //!
-//! A **site** is a member of a cluster, with a name. A **life** is one start of a site. A **change** is one numbered effect
+//! A **site** is a member of a cluster, with a name. A **incarnation** is one start of a site. A **change** is one numbered effect
 //! on a key, and a **frame** holds the changes between two commits. The **log** holds frames in the order in which the
 //! site learned them. A **report** says what a site has. A **copy** is the whole content.
 //!

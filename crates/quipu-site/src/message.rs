@@ -13,8 +13,8 @@ use crate::tasks::Task;
 pub enum Message<'a> {
     /// A site's version and clocks. Each report follows a commit. It has the changes of others only once they are written.
     Report {
-        /// The life that the site writes as.
-        life: ReplicaId,
+        /// The incarnation that the site writes as.
+        incarnation: ReplicaId,
         /// The encoded version.
         #[serde(borrow)]
         version: &'a Bytes,
@@ -58,12 +58,12 @@ pub enum Message<'a> {
     Stuck,
     /// Commands that the other site, a home, runs for the clients of this one. Since format 5.
     Requests {
-        /// The life that asks.
-        life: ReplicaId,
+        /// The incarnation that asks.
+        incarnation: ReplicaId,
         /// The encoded version that the home needs.
         #[serde(borrow)]
         version: &'a Bytes,
-        /// The life has the results of all its requests before this number.
+        /// The incarnation has the results of all its requests before this number.
         before: u64,
         /// The requests by number. One without commands cancels an earlier one with its number.
         requests: Vec<(u64, Task)>,
@@ -174,8 +174,8 @@ impl<'a> Message<'a> {
 pub struct Hello {
     /// The site's name.
     pub site: String,
-    /// The life that it writes as.
-    pub life: ReplicaId,
+    /// The incarnation that it writes as.
+    pub incarnation: ReplicaId,
     /// The cluster's number, or 0 for a new site.
     pub cluster: u64,
     /// The address at which other sites reach the site.
@@ -248,9 +248,9 @@ mod tests {
 
     #[test]
     fn the_first_byte_shows_the_kind_of_a_message() {
-        let (life, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
+        let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
         for (message, class) in [
-            (Message::Report { life, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
+            (Message::Report { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
             (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
@@ -260,7 +260,10 @@ mod tests {
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
             (Message::Lacks(bytes), Class::Request),
             (Message::Away { time: 0, members: Vec::new() }, Class::Request),
-            (Message::Requests { life, version: bytes, before: 0, requests: Vec::new() }, Class::Request),
+            (
+                Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() },
+                Class::Request,
+            ),
         ] {
             let encoded = message.encode();
             assert_eq!(Class::of(&encoded), class);
@@ -274,10 +277,10 @@ mod tests {
 
     #[test]
     fn formats_follow_what_the_first_release_reads() {
-        let life = ReplicaId::new(NodeName::new("paris"), 1);
+        let incarnation = ReplicaId::new(NodeName::new("paris"), 1);
         let (site, address, proof) = ("paris".to_owned(), "here".to_owned(), ByteBuf::new());
         let hello =
-            Hello { site, life, cluster: 1, address, challenge: 2, proof, formats: (4, 9), folder: 7 };
+            Hello { site, incarnation, cluster: 1, address, challenge: 2, proof, formats: (4, 9), folder: 7 };
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
         let old = Hello::decode(&bytes[..bytes.len() - 10]);

@@ -35,8 +35,8 @@ pub struct Peer {
     is_linked: bool,
     /// True if frames reach the site through the journal.
     is_on_journal: bool,
-    /// The life that the site writes as.
-    life: Option<ReplicaId>,
+    /// The incarnation that the site writes as.
+    incarnation: Option<ReplicaId>,
     /// The newest format that the site can read, or 0 if it was not linked since the start.
     reads: u8,
     /// The frames that the site has, and those that were sent to it.
@@ -83,7 +83,7 @@ pub(crate) enum Sending {
     Nothing,
     /// The site needs a copy.
     Wanted,
-    /// The next piece, the life of the store that the copy comes from, and how often it had been flushed.
+    /// The next piece, the incarnation of the store that the copy comes from, and how often it had been flushed.
     Piece(Cursor, ReplicaId, u64),
 }
 
@@ -158,7 +158,7 @@ impl Site {
     pub fn hello(&mut self, challenge: u128, proof: Vec<u8>) -> Hello {
         Hello {
             site: self.name().to_string(),
-            life: self.store.id(),
+            incarnation: self.store.id(),
             cluster: self.cluster(),
             address: self.settings.address.clone(),
             challenge,
@@ -175,11 +175,11 @@ impl Site {
     pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
         let refused = |text: &str| Err(Reason::for_both(text.to_owned()));
         let (name, ours) = (NodeName::new(&theirs.site), self.cluster());
-        if theirs.life == self.store.id() {
+        if theirs.incarnation == self.store.id() {
             return refused("this address leads back to the same site");
         }
-        let other = self.peers.get(&name).filter(|peer| peer.is_linked).map(|peer| peer.life);
-        if name == self.name() || other.is_some_and(|life| life != Some(theirs.life)) {
+        let other = self.peers.get(&name).filter(|peer| peer.is_linked).map(|peer| peer.incarnation);
+        if name == self.name() || other.is_some_and(|incarnation| incarnation != Some(theirs.incarnation)) {
             return refused(&format!("two sites have the name {name}: give each its own with --site"));
         }
         if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
@@ -205,7 +205,7 @@ impl Site {
         self.store.note_linked(name.as_str(), true);
         self.store.note_folder(name.as_str(), theirs.folder);
         let peer = self.peers.entry(name).or_default();
-        (peer.is_linked, peer.life, peer.arrived) = (true, Some(theirs.life), 0);
+        (peer.is_linked, peer.incarnation, peer.arrived) = (true, Some(theirs.incarnation), 0);
         (peer.reads, peer.rejoin) = (newest, Rejoin::new(ours == 0));
         peer.progress.reconnect();
         peer.is_on_journal = self.journal.is_some() && theirs.address.starts_with(ON_JOURNAL);
@@ -249,12 +249,12 @@ impl Site {
             peer.is_idle = peer.backlog.has_data;
             return if peer.is_idle { Ok(()) } else { self.send_copy(name, room, out) };
         }
-        // After a copy, the site writes as a new life, and its progress begins anew.
+        // After a copy, the site writes as a new incarnation, and its progress begins anew.
         let has_copy = peer.progress.version().includes(&peer.copied);
         if let Some(until) = peer.copied_until.filter(|_| has_copy) {
             peer.progress.pass(until);
         }
-        let has = |flush: &Frame| peer.progress.version().of(flush.life) >= flush.last;
+        let has = |flush: &Frame| peer.progress.version().of(flush.incarnation) >= flush.last;
         let is_helpful = self.waiting.stuck().is_some_and(has);
         if is_helpful && may_ask && now.steady >= self.next_ask {
             self.next_ask = now.steady + GAP;
@@ -262,7 +262,7 @@ impl Site {
         }
         let backlog = peer.backlog;
         let report = Message::Report {
-            life: self.store.id(),
+            incarnation: self.store.id(),
             version: Bytes::new(&version),
             time: self.store.now(),
             sent: now.steady,
@@ -377,12 +377,12 @@ impl Site {
     ) -> Result<(), Reason> {
         let damaged = || Reason { text: "a damaged message".to_owned(), is_for_both: false };
         match Message::decode(message).ok_or_else(damaged)? {
-            Message::Report { life, version, time, sent, arrived } => {
+            Message::Report { incarnation, version, time, sent, arrived } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 self.hear_time(name, time, sent, arrived);
                 // A site takes back a time that is further ahead.
                 let time = time.min(now.wall.saturating_add(CLOCKS_MOST));
-                self.hear(name, &Report { life, version, time, sent, arrived }, now, out);
+                self.hear(name, &Report { incarnation, version, time, sent, arrived }, now, out);
                 // Clients may wait for this. If the log lacks something, the next frames to send show it.
                 if let Some(peer) = self.peers.get_mut(&name)
                     && peer.progress.pass_known(log).is_ok()
@@ -418,11 +418,11 @@ impl Site {
             Message::Read(keys) => self.store.note_read_elsewhere(&keys),
             Message::Lacks(key) if !self.is_loading() => self.store.write_out(key),
             Message::Lacks(_) => {}
-            Message::Requests { life, version, before, requests } => {
+            Message::Requests { incarnation, version, before, requests } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
-                // An earlier life has no clients any more.
-                if self.peers.get(&name).is_some_and(|peer| peer.life == Some(life)) {
-                    self.receive_requests(life, &version, before, requests);
+                // An earlier incarnation has no clients any more.
+                if self.peers.get(&name).is_some_and(|peer| peer.incarnation == Some(incarnation)) {
+                    self.receive_requests(incarnation, &version, before, requests);
                 }
             }
             Message::Wants { stock, number, needed, more } => {
@@ -451,7 +451,7 @@ impl Site {
     }
 
     fn hear(&mut self, name: NodeName, report: &Report, now: Now, out: &mut Vec<Effect>) {
-        self.note_report(name, report.life, &report.version);
+        self.note_report(name, report.incarnation, &report.version);
         // Until all of the version is known here, a longer deadline that was set before this time may be missing.
         let is_level = self.store.knows(&report.version);
         let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));
@@ -459,12 +459,12 @@ impl Site {
         let is_loading = self.is_loading();
         let is_off = self.has_wrong_clock(name);
         let Some(peer) = self.peers.get_mut(&name) else { return };
-        peer.progress.has(report.life, &report.version, report.arrived, now.steady);
+        peer.progress.has(report.incarnation, &report.version, report.arrived, now.steady);
         // A report can be overtaken by a later one.
-        if peer.life == Some(report.life) && report.sent < peer.arrived {
+        if peer.incarnation == Some(report.incarnation) && report.sent < peer.arrived {
             return;
         }
-        (peer.heard, peer.arrived, peer.life) = (wall, report.sent, Some(report.life));
+        (peer.heard, peer.arrived, peer.incarnation) = (wall, report.sent, Some(report.incarnation));
         if is_level {
             (peer.time, peer.version) = (report.time, report.version.clone());
             peer.was_level |= has_ours;
@@ -477,7 +477,7 @@ impl Site {
 
 /// A site's report about itself.
 struct Report {
-    life: ReplicaId,
+    incarnation: ReplicaId,
     version: VersionVector,
     time: u64,
     sent: u64,

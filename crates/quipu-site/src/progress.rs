@@ -35,7 +35,7 @@ const STEPS: usize = 1000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
     /// The id that the peer writes as. It changes at each start of the peer.
-    life: Option<ReplicaId>,
+    incarnation: Option<ReplicaId>,
     version: VersionVector,
     /// The peer has every frame before this position.
     known: u64,
@@ -69,13 +69,13 @@ struct Lacked {
 }
 
 impl Progress {
-    /// Records the version that the peer reports at the time `now`, in milliseconds. `life` is the id that it writes
+    /// Records the version that the peer reports at the time `now`, in milliseconds. `incarnation` is the id that it writes
     /// as. `arrived` is the time of this site's latest report that had arrived there, or 0. The clock of this site
     /// measures all times, and never goes back.
-    pub(crate) fn has(&mut self, life: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
-        if self.life != Some(life) {
+    pub(crate) fn has(&mut self, incarnation: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
+        if self.incarnation != Some(incarnation) {
             // After a start the peer may have less than before.
-            *self = Self { life: Some(life), ..Self::default() };
+            *self = Self { incarnation: Some(incarnation), ..Self::default() };
         }
         self.arrived = self.arrived.max(arrived);
         if !self.version.includes(version) {
@@ -185,7 +185,7 @@ impl Progress {
         while self.others < log.end() && *steps > 0 {
             *steps -= 1;
             let (at, Entry { frame, since, next }) = (self.others, log.read(self.others).ok_or(Forgotten)?);
-            let is_wanted = frame.life.node != me && !self.has_frame(frame);
+            let is_wanted = frame.incarnation.node != me && !self.has_frame(frame);
             if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER {
                 break;
             }
@@ -198,7 +198,7 @@ impl Progress {
             *steps -= 1;
             let (at, Entry { frame, next, .. }) = (self.own, log.read(self.own).ok_or(Forgotten)?);
             self.own = next;
-            if frame.life.node == me && !self.has_frame(frame) {
+            if frame.incarnation.node == me && !self.has_frame(frame) {
                 return Ok(log.read(at).map(|entry| entry.frame));
             }
         }
@@ -220,15 +220,15 @@ impl Progress {
         }
         // The log holds only valid frames.
         let mut needs = frame.seen().unwrap_or_default();
-        needs.push((frame.life, frame.first - 1));
-        self.lacked = Some(Lacked { position, next, last: (frame.life, frame.last), needs });
+        needs.push((frame.incarnation, frame.first - 1));
+        self.lacked = Some(Lacked { position, next, last: (frame.incarnation, frame.last), needs });
         Ok(None)
     }
 
     /// True if the peer lacks a change from before the log's beginning. The peer cannot apply later changes until it
     /// gets that one from another site. `version` is the version of everything up to the log's end.
     pub(crate) fn lacks_forgotten(&self, log: &impl Log, version: &VersionVector) -> bool {
-        if self.life.is_none() {
+        if self.incarnation.is_none() {
             return false;
         }
         if self.known >= log.end() {
@@ -240,12 +240,12 @@ impl Progress {
         })
     }
 
-    fn lacks(&self, (life, number): &(ReplicaId, u64)) -> bool {
-        self.version.of(*life) < *number
+    fn lacks(&self, (incarnation, number): &(ReplicaId, u64)) -> bool {
+        self.version.of(*incarnation) < *number
     }
 
     fn has_frame(&self, frame: &Frame) -> bool {
-        self.version.of(frame.life) >= frame.last
+        self.version.of(frame.incarnation) >= frame.last
     }
 }
 
@@ -342,7 +342,7 @@ mod tests {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
         let mut log = Frames::new(me, 3 * STEPS);
         let last = log.frames[3 * STEPS - 1].clone();
-        let dot = quipu_crdt::Dot::new(last.life, std::num::NonZeroU64::new(last.last).unwrap());
+        let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
         let mut peer = Progress::default();
         peer.has(other, &VersionVector::up_to(dot), 0, 1);
         let mut calls = 1;
@@ -369,7 +369,7 @@ mod tests {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
         let mut log = Frames::new(me, 100);
         let last = log.frames[89].clone();
-        let dot = quipu_crdt::Dot::new(last.life, std::num::NonZeroU64::new(last.last).unwrap());
+        let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
         let version = VersionVector::up_to(dot);
         let mut peer = Progress::default();
         peer.has(other, &version, 0, 1);

@@ -29,9 +29,9 @@ pub(crate) struct Queue {
 }
 
 struct Waiting {
-    /// The life and the number of the request: the serial number, if the life is another site's.
+    /// The incarnation and the number of the request: the serial number, if the incarnation is another site's.
     asked: (ReplicaId, u64),
-    /// The life has the results of all its requests before this number.
+    /// The incarnation has the results of all its requests before this number.
     before: u64,
     task: Task,
     /// The stored names of the keys, each with what the client wants of it.

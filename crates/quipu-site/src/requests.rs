@@ -1,6 +1,6 @@
 //! Requests to homes: commands that are decided in one place.
 //!
-//! - **A request has a serial number, counted per life of the asking site, and that site's version.** The home executes it once it
+//! - **A request has a serial number, counted per incarnation of the asking site, and that site's version.** The home executes it once it
 //!   has this version. So a client finds what it has just written.
 //! - **The result is a change in the home's frames.** It arrives after everything that the home knew, and survives cuts and moves.
 //! - **The asking site repeats a request** after a new link, and after a move to the new home. If its client has gone, it repeats
@@ -93,8 +93,8 @@ pub(crate) struct Requests {
     inboxes: BTreeMap<NodeName, Inbox>,
     orphans: Orphans,
     positions: Positions,
-    /// The life that has asked.
-    life: Option<ReplicaId>,
+    /// The incarnation that has asked.
+    incarnation: Option<ReplicaId>,
     /// The number of the last request before the latest [recall](Site::recall_requests).
     recalled: u64,
     /// True if this site is about to stop, and executes nothing more for others.
@@ -178,7 +178,7 @@ impl Site {
         let (since, home, waits) = (now.steady, self.name(), task.waits().is_some());
         let (state, changes) = (State::Wanted, self.begin_watches(&task));
         let requests = &mut self.requests;
-        requests.life = Some(self.store.id());
+        requests.incarnation = Some(self.store.id());
         requests.last += 1;
         requests.bytes += task.size();
         let number = requests.last;
@@ -260,8 +260,8 @@ impl Site {
     /// Executes the received requests, and ends the own ones that have a result.
     pub(crate) fn serve_requests(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.take_over(now);
-        if self.requests.life != Some(self.store.id()) {
-            self.end_earlier_life(out);
+        if self.requests.incarnation != Some(self.store.id()) {
+            self.end_earlier_incarnation(out);
         }
         for (serial, reply) in self.store.take_results() {
             if let Some(number) = self.requests.sent.get(&serial) {
@@ -322,19 +322,19 @@ impl Site {
         if let Some(serial) = request.serial {
             self.requests.sent.remove(&serial);
         }
-        self.dequeue((self.requests.life.unwrap_or_else(|| self.store.id()), number));
+        self.dequeue((self.requests.incarnation.unwrap_or_else(|| self.store.id()), number));
         self.end_watches(&request.task);
         Some(request)
     }
 
-    /// Ends all requests after a snapshot has replaced the content. Their results would go to the earlier life.
-    fn end_earlier_life(&mut self, out: &mut Vec<Effect>) {
+    /// Ends all requests after a snapshot has replaced the content. Their results would go to the earlier incarnation.
+    fn end_earlier_incarnation(&mut self, out: &mut Vec<Effect>) {
         while let Some(number) = self.requests.open.keys().next().copied() {
             if self.close_request(number).is_some_and(|request| request.state != State::Cancelled) {
                 out.push(Effect::Answer(number, Outcome::Unknown));
             }
         }
-        self.requests.life = Some(self.store.id());
+        self.requests.incarnation = Some(self.store.id());
     }
 
     /// Sorts all requests and waiting clients anew if a home has moved. A home that was away for a moment has forgotten them.

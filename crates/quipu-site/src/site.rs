@@ -39,7 +39,7 @@ pub struct Site {
     refusal: Option<Refusal>,
     /// The version that the content must reach after a copy replaced it.
     pub(crate) target: Option<VersionVector>,
-    /// The version at the start, until the site may fold what it holds of earlier lives.
+    /// The version at the start, until the site may fold what it holds of earlier incarnations.
     pub(crate) at_start: Option<VersionVector>,
     /// The sites that may be unable to read the newest format.
     pub(crate) outdated: Vec<NodeName>,
@@ -87,7 +87,7 @@ pub struct Settings {
 
 /// The content of a data folder.
 pub struct Opened {
-    /// The store, which writes as a new life.
+    /// The store, which writes as a new incarnation.
     pub store: Store,
     /// Frames of the log that still wait for others.
     pub waiting: Waiting,

@@ -25,7 +25,7 @@ impl Waiting {
         let frame = Frame::from_bytes(bytes)?;
         let mut learned = Vec::new();
         if let Some(early) = apply(store, frame, &mut learned, &mut self.stuck)? {
-            self.early.entry(early.life).or_default().insert(early.first, early);
+            self.early.entry(early.incarnation).or_default().insert(early.first, early);
         }
         self.unblock(store, &mut learned);
         Ok(learned)
@@ -63,7 +63,7 @@ impl Waiting {
     /// [`Waiting::receive`], and nothing if frames are missing.
     pub(crate) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
-        let frames = self.stuck.and_then(|life| self.early.get_mut(&life));
+        let frames = self.stuck.and_then(|incarnation| self.early.get_mut(&incarnation));
         if let Some(mut stuck) = frames.and_then(BTreeMap::first_entry)
             && store.receive_flush(&stuck.get_mut().bytes, unseen) == Ok(Receipt::Applied)
         {
@@ -80,7 +80,7 @@ impl Waiting {
     /// [`FrameError`] if the bytes are not a frame.
     pub fn replay(&mut self, store: &mut Store, bytes: Vec<u8>) -> Result<(), FrameError> {
         let mut learned = self.receive(store, bytes)?;
-        learned.retain(|frame| frame.life == store.id());
+        learned.retain(|frame| frame.incarnation == store.id());
         store.put_back(learned);
         Ok(())
     }
@@ -124,7 +124,7 @@ fn apply(
         Receipt::Known => Ok(None),
         Receipt::Early => Ok(Some(frame)),
         Receipt::Forgotten => {
-            *stuck = Some(frame.life);
+            *stuck = Some(frame.incarnation);
             Ok(Some(frame))
         }
         Receipt::Applied => {

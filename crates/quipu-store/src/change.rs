@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 
 use crate::commands::RESERVED;
 use crate::frame::OLDEST;
-use crate::lives::{Dot, Life, Lives};
+use crate::incarnations::{Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::scalar::Digit;
 use crate::store::Home;
@@ -57,7 +57,7 @@ pub(crate) enum Change<'a> {
     Expire { key: &'a Bytes, deadline: u64 },
     /// Adds registers to the author's part of a sketch.
     Sketch { key: &'a Bytes, registers: &'a Bytes },
-    /// Replaces the steps of earlier lives of the author's site by their sum. `last` is one of these steps, and had seen
+    /// Replaces the steps of earlier incarnations of the author's site by their sum. `last` is one of these steps, and had seen
     /// all others.
     Fold {
         #[serde(borrow)]
@@ -92,7 +92,7 @@ pub(crate) enum Change<'a> {
     Deadline { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
     /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
     /// deadlines that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `steps` are the
-    /// removed steps of other lives.
+    /// removed steps of other incarnations.
     Free {
         key: &'a Bytes,
         from: u64,
@@ -106,14 +106,14 @@ pub(crate) enum Change<'a> {
     Flush,
     /// Names the site that decides about the keys with a prefix. Since format 5.
     Home { prefix: &'a Bytes, home: Home },
-    /// The result of a request that another life has sent to the author, which is a home. An empty reply means that the
-    /// request never runs. The life has the results of all its requests before the number `before`. Since format 5.
-    Result { life: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
+    /// The result of a request that another incarnation has sent to the author, which is a home. An empty reply means that the
+    /// request never runs. The incarnation has the results of all its requests before the number `before`. Since format 5.
+    Result { incarnation: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
     /// Changes one bit of a string. Since format 5.
     Bit { key: &'a Bytes, at: u32, digit: Digit },
-    /// Begins a series of fencing tokens: the change `from` of the author, `life`, has this token, and each later one the next. Since
+    /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and each later one the next. Since
     /// format 6.
-    Series { life: ReplicaId, from: u64, token: u64 },
+    Series { incarnation: ReplicaId, from: u64, token: u64 },
 }
 
 /// The value that a patch changes.
@@ -123,20 +123,20 @@ pub(crate) enum Base {
     Empty,
     /// That of the author's change with this number.
     Own(u64),
-    /// That of another life's change.
+    /// That of another incarnation's change.
     Other(ReplicaId, u64),
 }
 
 impl Base {
-    /// Returns the change that wrote the value. If its life is unknown, the bytes are damaged, and the patch itself stands for
+    /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the patch itself stands for
     /// a value that nobody has.
-    pub(crate) fn dot(self, author: Dot, lives: &Lives) -> Option<Dot> {
-        let (life, number) = match self {
+    pub(crate) fn dot(self, author: Dot, incarnations: &Incarnations) -> Option<Dot> {
+        let (incarnation, number) = match self {
             Self::Empty => return None,
-            Self::Own(number) => (Some(author.life()), number),
-            Self::Other(life, number) => (lives.find(life), number),
+            Self::Own(number) => (Some(author.incarnation()), number),
+            Self::Other(incarnation, number) => (incarnations.find(incarnation), number),
         };
-        Some(life.map_or(author, |life| Dot::new(life, number.max(1))))
+        Some(incarnation.map_or(author, |incarnation| Dot::new(incarnation, number.max(1))))
     }
 }
 
@@ -149,27 +149,27 @@ pub(crate) struct Target<'a> {
     pub(crate) field: Option<&'a Bytes>,
 }
 
-/// The sum of another life's steps that the author of a change had seen.
+/// The sum of another incarnation's steps that the author of a change had seen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SeenSum<L = Life> {
-    pub(crate) life: L,
+pub(crate) struct SeenSum<L = Incarnation> {
+    pub(crate) incarnation: L,
     pub(crate) total: Number,
 }
 
-/// The steps of other lives that a change removes, each with the field that holds them if a whole hash is removed.
+/// The steps of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
 pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
 
-/// One of them, with the index of its life in this store.
+/// One of them, with the index of its incarnation in this store.
 pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 
-/// The string or a field, the last step of another life's sum, and the sum.
+/// The string or a field, the last step of another incarnation's sum, and the sum.
 pub(crate) type FreedSteps<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
 
-/// Returns the removed steps of known lives in the order of fields. Those of the string itself come first.
-pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, lives: &Lives) -> Vec<FieldSum<'a>> {
+/// Returns the removed steps of known incarnations in the order of fields. Those of the string itself come first.
+pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, incarnations: &Incarnations) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
-        let life = lives.find(sum.life)?;
-        Some((field.map(|field| &field[..]), SeenSum { life, total: sum.total.clone() }))
+        let incarnation = incarnations.find(sum.incarnation)?;
+        Some((field.map(|field| &field[..]), SeenSum { incarnation, total: sum.total.clone() }))
     });
     let mut sums: Vec<_> = known.collect();
     sums.sort_by_key(|(field, _)| *field);

@@ -8,7 +8,7 @@
 //! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::types::Block), a chunk or a table |
 //! | everything else | 5 | an [`Object`] |
 //!
-//! A writer is one life of a site, or all of its ended lives whose steps are folded. A counter needs an object if it has a
+//! A writer is one incarnation of a site, or all of its ended incarnations whose steps are folded. A counter needs an object if it has a
 //! written value, a deadline, a fraction, a removed part, or numbers beyond those of [`Packed`].
 
 use std::any::Any;
@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use crate::change::Target;
 use crate::deadlines::NEVER;
-use crate::lives::{Life, Lives};
+use crate::incarnations::{Incarnation, Incarnations};
 use crate::number::Number;
 use crate::object::{Copied, CopiedMore, Object, piece_of};
 use crate::scalar::{Scalar, Shown, Steps, Text};
@@ -331,12 +331,12 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the sum to which a life's next step adds.
-    pub(crate) fn own_steps(self, at: &Target<'_>, life: Life) -> Option<Steps> {
+    /// Returns the sum to which an incarnation's next step adds.
+    pub(crate) fn own_steps(self, at: &Target<'_>, incarnation: Incarnation) -> Option<Steps> {
         match self {
-            Self::Object(object) => object.own_steps(at, life),
-            Self::Hash(fields) => fields.steps_of(at.field?, life),
-            _ => self.counter_at(at)?.steps_of(life).cloned(),
+            Self::Object(object) => object.own_steps(at, incarnation),
+            Self::Hash(fields) => fields.steps_of(at.field?, incarnation),
+            _ => self.counter_at(at)?.steps_of(incarnation).cloned(),
         }
     }
 
@@ -360,20 +360,20 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the string, as readers see it.
-    pub(crate) fn shown(self, lives: &Lives) -> Shown<'a> {
+    pub(crate) fn shown(self, incarnations: &Incarnations) -> Shown<'a> {
         match self {
             Self::Tallies(tallies) => {
                 Shown::Sum(Number::from(tallies.iter().map(Packed::total).sum::<i64>()))
             }
             Self::Hash(_) | Self::Set(_) | Self::Scores(_) | Self::List(_) => Shown::Nothing,
-            Self::Object(object) => object.shown(lives),
+            Self::Object(object) => object.shown(incarnations),
         }
     }
 
     /// Returns the same string, for readers of its length or of a part.
-    pub(crate) fn text(self, lives: &Lives) -> Option<Text<'a>> {
-        let changed = self.object().and_then(|object| object.scalar.changed_text(lives));
-        changed.or_else(|| self.shown(lives).to_bytes().map(Text::Whole))
+    pub(crate) fn text(self, incarnations: &Incarnations) -> Option<Text<'a>> {
+        let changed = self.object().and_then(|object| object.scalar.changed_text(incarnations));
+        changed.or_else(|| self.shown(incarnations).to_bytes().map(Text::Whole))
     }
 
     /// Returns the object, if the content is one.
@@ -417,9 +417,13 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the rest of this content, if there is any.
-    pub(crate) fn copied_more(self, cells: &Range<u32>, lives: &Lives) -> Option<CopiedMore<'a>> {
+    pub(crate) fn copied_more(
+        self,
+        cells: &Range<u32>,
+        incarnations: &Incarnations,
+    ) -> Option<CopiedMore<'a>> {
         let part = match self {
-            Self::Object(object) => return object.copied_more(cells, lives),
+            Self::Object(object) => return object.copied_more(cells, incarnations),
             Self::Tallies(_) | Self::Hash(_) | Self::Set(_) => return None,
             Self::Scores(scores) => AnyCopy::Scores(scores.copied(cells.clone())),
             Self::List(list) => AnyCopy::List(list.copied(cells.clone())),
@@ -429,8 +433,8 @@ impl<'a> Content<'a> {
 
     /// The content without anything that depends on the site.
     #[cfg(test)]
-    pub(crate) fn dump(self, lives: &Lives) -> String {
-        self.to_object().dump(lives)
+    pub(crate) fn dump(self, incarnations: &Incarnations) -> String {
+        self.to_object().dump(incarnations)
     }
 }
 

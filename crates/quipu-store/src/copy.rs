@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::frame::{Frame, TIMED, check_format};
-use crate::lives::{Dot, Lives};
+use crate::incarnations::{Dot, Incarnations};
 use crate::object::{Copied, CopiedMore, Object};
 use crate::store::{Decisions, Recent};
 use crate::times::Times;
@@ -36,13 +36,13 @@ pub struct Cursor {
 struct Head {
     version: u8,
     now: u64,
-    lives: Lives,
+    incarnations: Incarnations,
 }
 
 /// The part of a head that format 5 has added: what a flush of another site needs.
 #[derive(Default, Serialize, Deserialize)]
 struct Flushes<'a> {
-    /// The number up to which flushes have removed the changes of each life.
+    /// The number up to which flushes have removed the changes of each incarnation.
     removed: Vec<u64>,
     /// Encoded frames.
     #[serde(borrow)]
@@ -52,7 +52,7 @@ struct Flushes<'a> {
 /// A part of the keys.
 #[derive(Serialize, Deserialize)]
 struct Piece<'a> {
-    /// The ids of the lives that changes in this piece refer to by index.
+    /// The ids of the incarnations that changes in this piece refer to by index.
     ids: Vec<ReplicaId>,
     /// True if the first key has further cells of the previous piece's last one.
     continues: bool,
@@ -68,14 +68,15 @@ impl Store {
     /// Returns the head of a copy. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
     /// the pieces.
     pub fn copy_head(&self) -> Vec<u8> {
-        let head = Head { version: self.format, now: self.now, lives: self.lives.clone() };
+        let head = Head { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
         let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
         if self.format < TIMED {
             return head;
         }
         let (removed, recent) = self.recent.parts();
         let recent: Vec<&Bytes> = recent.map(|frame| Bytes::new(&frame.bytes)).collect();
-        let more = (self.lives.times(), Flushes { removed: removed.to_vec(), recent }, &self.decisions);
+        let more =
+            (self.incarnations.times(), Flushes { removed: removed.to_vec(), recent }, &self.decisions);
         let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
         self.decisions.extend_head(head, self.format)
     }
@@ -103,11 +104,11 @@ impl Store {
             (cell, part) = (cell + 1, 0);
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
-        let piece = Piece { ids: self.lives.ids().to_vec(), continues, keys: keys.collect() };
+        let piece = Piece { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = postcard::to_allocvec(&piece).expect("a piece has no part that cannot be encoded");
         let more = contents.iter().enumerate();
         let more: More<'_> = more
-            .filter_map(|(at, (_, content, part))| Some((at, content.copied_more(part, &self.lives)?)))
+            .filter_map(|(at, (_, content, part))| Some((at, content.copied_more(part, &self.incarnations)?)))
             .collect();
         if !more.is_empty() {
             bytes = postcard::to_extend(&more, bytes).expect("a piece has no part that cannot be encoded");
@@ -130,10 +131,10 @@ impl Store {
         };
         decisions.read_head(rest, format).ok_or(damaged)?;
         let mut store = Self::new(me, seed);
-        store.lives = Lives::restored(head.lives, times).ok_or(damaged)?;
+        store.incarnations = Incarnations::restored(head.incarnations, times).ok_or(damaged)?;
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
-        store.me = store.lives.index_of(me);
+        store.me = store.incarnations.index_of(me);
         store.format = format;
         store.decisions = decisions;
         store.decisions.find_others(me);
@@ -150,13 +151,13 @@ impl Store {
         let (piece, more) = postcard::take_from_bytes::<Piece<'_>>(piece).map_err(|_| damaged)?;
         let more: More<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
-        if !self.lives.has_room_for(&piece.ids) {
+        if !self.incarnations.has_room_for(&piece.ids) {
             return Err(damaged);
         }
-        let names: Vec<_> = piece.ids.iter().map(|id| self.lives.index_of(*id)).collect();
-        // An index that is out of range can only come from damaged bytes. It is read as the first life.
+        let names: Vec<_> = piece.ids.iter().map(|id| self.incarnations.index_of(*id)).collect();
+        // An index that is out of range can only come from damaged bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
-            Dot::new(names.get(usize::from(dot.life())).copied().unwrap_or(0), dot.number().max(1))
+            Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
         };
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
@@ -166,7 +167,7 @@ impl Store {
                 if index > 0 || !piece.continues {
                     *object = Object::default();
                 }
-                object.restore(copy, more, &name, (&self.lives, seed));
+                object.restore(copy, more, &name, (&self.incarnations, seed));
             });
             self.note_missing(key);
         }

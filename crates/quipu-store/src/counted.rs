@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::lives::{Dot, Lives};
+use crate::incarnations::{Dot, Incarnations};
 use crate::object::Object;
 use crate::scalar::Shown;
 use crate::types::{Ids, Typed};
@@ -15,13 +15,13 @@ impl Object {
 
     /// Returns the string, as readers see it.
     #[inline]
-    pub(crate) fn shown(&self, lives: &Lives) -> Shown<'_> {
-        self.without_excluded(self.scalar.shown(lives))
+    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
+        self.without_excluded(self.scalar.shown(incarnations))
     }
 
     /// Returns all concurrent values of the string, each as readers see it if it is the latest. They see the first.
-    pub(crate) fn candidates(&self, lives: &Lives) -> Vec<Cow<'_, [u8]>> {
-        let shown = self.scalar.candidates(lives).into_iter();
+    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Cow<'_, [u8]>> {
+        let shown = self.scalar.candidates(incarnations).into_iter();
         shown.filter_map(|shown| self.without_excluded(shown).to_bytes()).collect()
     }
 

@@ -15,8 +15,8 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::lean;
-use crate::lives::{Author, Dot, Life, Lives};
 
 /// A deadline that never comes.
 pub(crate) const NEVER: u64 = u64::MAX;
@@ -39,15 +39,15 @@ pub(crate) struct Deadlines(SmallVec<[Deadline; 1]>);
 pub(crate) struct Written<'a> {
     /// The marks, and their times.
     marks: SmallVec<[(Dot, u64); 2]>,
-    lives: &'a Lives,
+    incarnations: &'a Incarnations,
 }
 
 impl Written<'_> {
     /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
     pub(crate) fn at(&self, dot: Dot) -> u64 {
-        let is_before = |mark: Dot| mark.life() == dot.life() && mark.number() < dot.number();
+        let is_before = |mark: Dot| mark.incarnation() == dot.incarnation() && mark.number() < dot.number();
         let marked = self.marks.iter().filter(|(mark, _)| is_before(*mark)).map(|(_, time)| *time);
-        marked.max().unwrap_or(0).max(self.lives.time(dot))
+        marked.max().unwrap_or(0).max(self.incarnations.time(dot))
     }
 }
 
@@ -100,14 +100,14 @@ impl Deadlines {
     }
 
     /// Returns the passed deadlines that can still hide something, if `passed` is the last of them: the first, because other
-    /// sites may know only that one, and the last of each life. Its author may have replaced any other one by now. Another site
+    /// sites may know only that one, and the last of each incarnation. Its author may have replaced any other one by now. Another site
     /// may have prolonged all later ones, so the first deadline after each value stays, too. `has` returns true if a value was
     /// written in a range of times. It is only called for deadlines that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
         let is_set = |deadline: &&Deadline| !deadline.is_mark() && deadline.until <= passed;
         let is_last = |one: &&Deadline| {
             let mut others = self.0.iter().filter(is_set);
-            !others.any(|other| other.dot.life() == one.dot.life() && other.until > one.until)
+            !others.any(|other| other.dot.incarnation() == one.dot.incarnation() && other.until > one.until)
         };
         let first = self.0.iter().map(|deadline| deadline.until).min().filter(|first| *first < passed);
         let last = self.0.iter().filter(is_set).filter(is_last).map(|deadline| deadline.until);
@@ -127,20 +127,20 @@ impl Deadlines {
     }
 
     /// Returns the times of the values under the key.
-    pub(crate) fn written<'a>(&self, lives: &'a Lives) -> Written<'a> {
+    pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> Written<'a> {
         let marks = self.0.iter().filter(|deadline| deadline.is_mark());
-        Written { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), lives }
+        Written { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
     }
 
     /// Returns a time after which no value under the key was written.
-    pub(crate) fn latest(&self, lives: &Lives) -> u64 {
+    pub(crate) fn latest(&self, incarnations: &Incarnations) -> u64 {
         let marks = self.0.iter().filter(|deadline| deadline.is_mark()).map(|mark| mark.since);
-        marks.max().unwrap_or(0).max(lives.latest_time())
+        marks.max().unwrap_or(0).max(incarnations.latest_time())
     }
 
-    /// Returns the number of the life's latest mark, or 0. Its steps before this change belong to an earlier sum.
-    pub(crate) fn mark_of(&self, life: Life) -> u64 {
-        let marks = self.0.iter().filter(|mark| mark.is_mark() && mark.dot.life() == life);
+    /// Returns the number of the incarnation's latest mark, or 0. Its steps before this change belong to an earlier sum.
+    pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
+        let marks = self.0.iter().filter(|mark| mark.is_mark() && mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
     }
 
@@ -170,10 +170,10 @@ impl Deadlines {
         self.0.shrink_to_fit();
     }
 
-    /// Adds a deadline. A mark replaces the earlier one of the same life.
+    /// Adds a deadline. A mark replaces the earlier one of the same incarnation.
     pub(crate) fn add(&mut self, deadline: Deadline) {
         if deadline.is_mark() {
-            self.0.retain(|mark| !mark.is_mark() || mark.dot.life() != deadline.dot.life());
+            self.0.retain(|mark| !mark.is_mark() || mark.dot.incarnation() != deadline.dot.incarnation());
         }
         self.0.push(deadline);
     }
@@ -214,10 +214,10 @@ mod tests {
     }
 
     #[test]
-    fn the_last_deadline_of_each_life_stays_because_others_may_be_replaced() {
+    fn the_last_deadline_of_each_incarnation_stays_because_others_may_be_replaced() {
         let mut all = deadlines(&[(0, 100), (100, 500)]);
-        for (life, until) in [(1, 200), (1, 300), (2, 700)] {
-            all.add(Deadline { dot: Dot::new(life, until), since: 0, until });
+        for (incarnation, until) in [(1, 200), (1, 300), (2, 700)] {
+            all.add(Deadline { dot: Dot::new(incarnation, until), since: 0, until });
         }
         assert_eq!(all.kept(500, |_| false), [100, 300, 500]);
     }

@@ -11,7 +11,7 @@ use serde_bytes::Bytes;
 
 use crate::change::{FreedSteps, Target};
 use crate::deadlines::NEVER;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::object::Object;
 use crate::scalar::{Scalar, Steps};
 use crate::types::{AnyPart, Fields, Members, Parts};
@@ -44,17 +44,17 @@ impl Object {
     }
 
     /// Returns the passed deadlines that can still hide something, if `passed` is the last of them.
-    pub(crate) fn kept(&self, passed: u64, lives: &Lives) -> Vec<u64> {
-        let written = self.deadlines.written(lives);
+    pub(crate) fn kept(&self, passed: u64, incarnations: &Incarnations) -> Vec<u64> {
+        let written = self.deadlines.written(incarnations);
         self.deadlines.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
     }
 
     /// Sets the older values aside if the next value is written after a deadline.
-    pub(crate) fn begin(&mut self, dot: Dot, lives: &Lives, seed: u64) {
+    pub(crate) fn begin(&mut self, dot: Dot, incarnations: &Incarnations, seed: u64) {
         if self.deadlines.next(0) == NEVER {
             return;
         }
-        let until = self.deadlines.last(self.deadlines.written(lives).at(dot));
+        let until = self.deadlines.last(self.deadlines.written(incarnations).at(dot));
         if until > self.hidden_until() {
             let (scalar, parts) = (std::mem::take(&mut self.scalar), std::mem::take(&mut self.parts));
             let mut content = Self { scalar, parts, ..Self::default() };
@@ -67,11 +67,11 @@ impl Object {
     }
 
     /// Sets aside what belongs there after the deadlines have changed. Returns false if all values have stayed where they were.
-    pub(crate) fn arrange(&mut self, lives: &Lives, seed: u64) -> bool {
+    pub(crate) fn arrange(&mut self, incarnations: &Incarnations, seed: u64) -> bool {
         if self.expired.is_none() && self.deadlines.next(0) == NEVER {
             return false;
         }
-        let mut until = self.deadlines.last(self.deadlines.latest(lives));
+        let mut until = self.deadlines.last(self.deadlines.latest(incarnations));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
@@ -79,7 +79,7 @@ impl Object {
             self.join(expired.content, seed);
         }
         while until > 0 {
-            let written = self.deadlines.written(lives);
+            let written = self.deadlines.written(incarnations);
             let content = self.split_off(&|dot| written.at(dot) < until, seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
@@ -91,10 +91,10 @@ impl Object {
         true
     }
 
-    /// Returns the sum to which a life's next step adds.
-    pub(crate) fn own_steps(&self, at: &Target<'_>, life: Life) -> Option<Steps> {
-        let steps = self.counter_at(at)?.steps_of(life).cloned();
-        steps.filter(|steps| steps.last.number() > self.deadlines.mark_of(life))
+    /// Returns the sum to which an incarnation's next step adds.
+    pub(crate) fn own_steps(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Steps> {
+        let steps = self.counter_at(at)?.steps_of(incarnation).cloned();
+        steps.filter(|steps| steps.last.number() > self.deadlines.mark_of(incarnation))
     }
 
     /// Returns true if a change is part of the content for which `test` is true.
@@ -130,11 +130,11 @@ impl Object {
     pub(crate) fn change_scalar(
         &mut self,
         at: &Target<'_>,
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
         change: impl FnOnce(&mut Scalar),
     ) {
         let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, seed, change) };
-        let (written, until) = (self.deadlines.written(lives), expired.until);
+        let (written, until) = (self.deadlines.written(incarnations), expired.until);
         let mut old = Scalar::default();
         expired.content.with_scalar(at, seed, |scalar| old = std::mem::take(scalar));
         self.with_scalar(at, seed, |scalar| {
@@ -154,9 +154,13 @@ impl Object {
     }
 
     /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
-    pub(crate) fn change_parts(&mut self, (lives, seed): (&Lives, u64), change: impl FnOnce(&mut Parts)) {
+    pub(crate) fn change_parts(
+        &mut self,
+        (incarnations, seed): (&Incarnations, u64),
+        change: impl FnOnce(&mut Parts),
+    ) {
         let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
-        let (written, until) = (self.deadlines.written(lives), expired.until);
+        let (written, until) = (self.deadlines.written(incarnations), expired.until);
         self.parts.join(std::mem::take(&mut expired.content.parts), seed);
         change(&mut self.parts);
         expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, seed);
@@ -167,12 +171,12 @@ impl Object {
         &mut self,
         members: &[&Bytes],
         author: &Author<'_>,
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
     ) {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
-            if self.deadlines.written(lives).at(author.dot) < expired.until {
+            if self.deadlines.written(incarnations).at(author.dot) < expired.until {
                 std::mem::swap(&mut parts, &mut others);
             }
             remove_members(others, members, author);
@@ -193,12 +197,12 @@ impl Object {
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
         steps: &[FreedSteps<'_>],
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
     ) {
         let expired = self.expired.take();
-        self.free_here(is_old, author, steps, (lives, seed));
+        self.free_here(is_old, author, steps, (incarnations, seed));
         self.expired = expired.map(|mut expired| {
-            expired.content.free_here(is_old, author, steps, (lives, seed));
+            expired.content.free_here(is_old, author, steps, (incarnations, seed));
             expired
         });
     }
@@ -208,17 +212,19 @@ impl Object {
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
         steps: &[FreedSteps<'_>],
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
     ) {
         let mut old = self.split_off(is_old, seed);
         old.scalar.clear(author, &[]);
         old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
         old.parts.tidy();
         self.join(old, seed);
-        for (field, (life, last), total) in steps {
+        for (field, (incarnation, last), total) in steps {
             let at = Target { key: Bytes::new(&[]), field: *field };
-            if let Some(life) = lives.find(*life).filter(|_| self.counter_at(&at).is_some()) {
-                self.with_scalar(&at, seed, |scalar| scalar.remove_steps(life, *last, total));
+            if let Some(incarnation) =
+                incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
+            {
+                self.with_scalar(&at, seed, |scalar| scalar.remove_steps(incarnation, *last, total));
             }
         }
     }

@@ -43,11 +43,11 @@ pub(crate) const TIMED: u8 = 5;
 /// Approximate size of an encoded header, in bytes.
 const HEADER: usize = 64;
 
-/// Consecutive changes of one life, encoded for the log and for other sites.
+/// Consecutive changes of one incarnation, encoded for the log and for other sites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// The life of the site that made the changes.
-    pub life: ReplicaId,
+    /// The incarnation of the site that made the changes.
+    pub incarnation: ReplicaId,
     /// Number of the first change.
     pub first: u64,
     /// Number of the last change.
@@ -60,14 +60,14 @@ pub struct Frame {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header {
     pub(crate) version: u8,
-    pub(crate) life: ReplicaId,
+    pub(crate) incarnation: ReplicaId,
     pub(crate) first: u64,
     pub(crate) count: u64,
     /// Number of changes at the end that are encoded as [`Steps`].
     pub(crate) steps: u64,
     /// The author's clock in milliseconds since 1970. The author has hidden all keys with a deadline up to this time.
     pub(crate) time: u64,
-    /// The latest change that the author had seen of each other life, if it is newer than in the author's previous
+    /// The latest change that the author had seen of each other incarnation, if it is newer than in the author's previous
     /// frame.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
@@ -100,7 +100,7 @@ impl Frame {
         bytes.extend_from_slice(changes);
         bytes.extend_from_slice(steps);
         let last = header.first + header.count - 1;
-        Self { life: header.life, first: header.first, last, bytes }
+        Self { incarnation: header.incarnation, first: header.first, last, bytes }
     }
 
     /// Reads a frame from its [`Frame::bytes`]. Only the header is decoded, not the changes.
@@ -110,10 +110,10 @@ impl Frame {
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
         let (header, _) = header(&bytes)?;
         let last = header.first + header.count - 1;
-        Ok(Self { life: header.life, first: header.first, last, bytes })
+        Ok(Self { incarnation: header.incarnation, first: header.first, last, bytes })
     }
 
-    /// Returns the latest change that the author had seen of each other life, if it is newer than in its previous frame.
+    /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in its previous frame.
     ///
     /// # Errors
     /// [`FrameError`] if the header is invalid.
@@ -152,10 +152,10 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     (keys, has_flush)
 }
 
-/// Returns the results in a frame, each after the life that has asked and the number of its request.
+/// Returns the results in a frame, each after the incarnation that has asked and the number of its request.
 pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
     Parsed::parse(frame).into_iter().flat_map(|parsed| parsed.changes).filter_map(|change| match change {
-        Change::Result { life, number, reply, .. } => Some(((life, number), &reply[..])),
+        Change::Result { incarnation, number, reply, .. } => Some(((incarnation, number), &reply[..])),
         _ => None,
     })
 }
@@ -219,13 +219,13 @@ impl<'a> Parsed<'a> {
 impl Header {
     pub(crate) const fn new(
         version: u8,
-        life: ReplicaId,
+        incarnation: ReplicaId,
         first: u64,
         (count, steps): (u64, u64),
         time: u64,
         seen: Vec<(ReplicaId, u64)>,
     ) -> Self {
-        Self { version, life, first, count, steps, time, seen }
+        Self { version, incarnation, first, count, steps, time, seen }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::commands::RESERVED;
 use crate::content::{Content, Contents, Short};
 use crate::databases::{DATABASES, place_of};
 use crate::deadlines::NEVER;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::object::Object;
 use crate::remains::Remains;
@@ -243,8 +243,8 @@ impl Keyspace {
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
-        lives: &Lives,
-        me: Life,
+        incarnations: &Incarnations,
+        me: Incarnation,
         leftovers: &mut Vec<Vec<u8>>,
     ) {
         let cell = self.find(change.key()).unwrap_or_else(|| {
@@ -257,20 +257,20 @@ impl Keyspace {
             };
             self.insert(change.key(), new)
         });
-        if self.apply_to_part(cell, change, author, lives).is_some() {
+        if self.apply_to_part(cell, change, author, incarnations).is_some() {
             return;
         }
         let (seed, now) = (self.seed, self.now);
         let (mut needs_care, mut is_moved, mut remains) = (false, false, std::mem::take(&mut self.remains));
         self.change(cell, |object| {
             if change.removes_key() {
-                object.remove_large(author, lives, &mut remains);
+                object.remove_large(author, incarnations, &mut remains);
             }
             let has_cells = object.all_parts().any(|part| part.end() > 1);
-            is_moved = object.apply(change, author, lives, seed) && has_cells && !object.is_empty();
-            if author.dot.life() != me {
+            is_moved = object.apply(change, author, incarnations, seed) && has_cells && !object.is_empty();
+            if author.dot.incarnation() != me {
                 // Without times, no deadline hides only a part of a key.
-                let passed = if lives.latest_time() == 0 { 0 } else { object.passed(now) };
+                let passed = if incarnations.latest_time() == 0 { 0 } else { object.passed(now) };
                 needs_care = object.has_leftovers(me, passed);
             }
         });
@@ -290,23 +290,23 @@ impl Keyspace {
         cell: u32,
         change: &Change<'_>,
         author: &Author<'_>,
-        lives: &Lives,
+        incarnations: &Incarnations,
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
         let (was_shown, part): (_, &dyn Part) = if let Some(field) = change.field() {
             let fields = self.contents.hash_mut(short)?;
             let was_shown = fields.is_shown();
-            fields.apply_to(field, change, author, (lives, self.seed));
+            fields.apply_to(field, change, author, (incarnations, self.seed));
             (was_shown, fields)
         } else if let Change::Part { change: AnyChange::List(change), .. } = change {
             let list = self.contents.list_mut(short)?;
             let was_shown = list.is_shown();
-            list.apply(change, author, (lives, 0));
+            list.apply(change, author, (incarnations, 0));
             (was_shown, list)
         } else if let Change::Part { change: AnyChange::Scores(change), .. } = change {
             let scores = self.contents.scores_mut(short)?;
             let was_shown = scores.is_shown();
-            scores.apply_growing(change, author, (lives, 0), self.seed);
+            scores.apply_growing(change, author, (incarnations, 0), self.seed);
             (was_shown, scores)
         } else {
             let set = self.contents.set_mut(short)?;

@@ -39,8 +39,8 @@
 //! # Restarts
 //!
 //! Every start of a site writes under a new id, and a counter holds one sum for each id that stepped it. The site replaces
-//! the sums of its earlier lives by one, as soon as all members have them. A site without others cannot do that: its folder
-//! could have been copied, and steps that both copies had folded would count twice once the sites are linked. Each life of
+//! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its folder
+//! could have been copied, and steps that both copies had folded would count twice once the sites are linked. Each incarnation of
 //! such a site adds 17 bytes to the counters that it steps.
 //!
 //! # Code map
@@ -48,7 +48,7 @@
 //!   their format.
 //! - `keyspace.rs`, `table.rs`, `table/cells.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
 //!   counters. `object.rs`: the content of any other key. `scalar.rs`, `value.rs`: strings and counters. `number.rs`: exact
-//!   decimals. `lives.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
+//!   decimals. `incarnations.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
 //!   `order.rs`: the order of sorted sets. `remains.rs`: removed content whose memory is not free yet. `databases.rs`: the
 //!   names of keys in other databases than 0.
 //! - `deadlines.rs`: the deadlines of a key, and which of them count. `expired.rs`: values that a deadline hides while newer
@@ -78,10 +78,10 @@ mod databases;
 mod deadlines;
 mod expired;
 mod frame;
+mod incarnations;
 mod index;
 mod keyspace;
 pub mod lean;
-mod lives;
 mod lookups;
 mod name;
 mod number;

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use crate::change::{Change, FieldSum, SeenSum, Target, known_sums};
 use crate::deadlines::{Deadline, Deadlines, NEVER};
 use crate::expired::Expired;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::remains::Remains;
 use crate::scalar::{Bits, Scalar, Tallies};
 use crate::tally::Packed;
@@ -133,8 +133,8 @@ impl Object {
     }
 
     /// Returns true if only `me` can remove what is left: leftovers of a type, or a deadline after `passed` without a value.
-    pub(crate) fn has_leftovers(&self, me: Life, passed: u64) -> bool {
-        let is_own = |deadline: &Deadline| deadline.dot.life() == me && deadline.until > passed;
+    pub(crate) fn has_leftovers(&self, me: Incarnation, passed: u64) -> bool {
+        let is_own = |deadline: &Deadline| deadline.dot.incarnation() == me && deadline.until > passed;
         let expired = self.expired.as_ref();
         self.parts.iter().any(|part| part.has_leftovers(me))
             || expired.is_some_and(|expired| expired.content.has_leftovers(me, passed))
@@ -148,13 +148,15 @@ impl Object {
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    pub(crate) fn dump(&self, lives: &Lives) -> String {
-        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(lives))).collect();
-        let deadline = |one: &Deadline| (lives.id(one.dot.life()), one.dot.number(), one.since, one.until);
+    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
+        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(incarnations))).collect();
+        let deadline =
+            |one: &Deadline| (incarnations.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
         let mut deadlines: Vec<_> = self.deadlines.iter().map(deadline).collect();
         deadlines.sort_unstable();
-        let expired = self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(lives)));
-        format!("{} {parts:?} {deadlines:?} {expired:?}", self.scalar.dump(lives))
+        let expired =
+            self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(incarnations)));
+        format!("{} {parts:?} {deadlines:?} {expired:?}", self.scalar.dump(incarnations))
     }
 }
 
@@ -165,18 +167,18 @@ impl Object {
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
-        lives: &Lives,
+        incarnations: &Incarnations,
         seed: u64,
     ) -> bool {
         if change.writes() {
-            self.begin(author.dot, lives, seed);
+            self.begin(author.dot, incarnations, seed);
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
-        self.apply_to_values(change, author, lives, seed);
-        self.apply_to_deadlines(change, author, lives);
+        self.apply_to_values(change, author, incarnations, seed);
+        self.apply_to_deadlines(change, author, incarnations);
         self.tidy();
         if change.is_of_deadlines() || self.expired.is_some() && !self.has_value() {
-            is_moved |= self.arrange(lives, seed);
+            is_moved |= self.arrange(incarnations, seed);
         }
         is_moved
     }
@@ -196,28 +198,34 @@ impl Object {
         true
     }
 
-    fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, lives: &Lives, seed: u64) {
-        let context = (lives, seed);
+    fn apply_to_values(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        seed: u64,
+    ) {
+        let context = (incarnations, seed);
         match change {
             Change::Step { at, .. }
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
-                let mark = self.deadlines.mark_of(author.dot.life());
-                self.change_scalar(at, context, |scalar| scalar.apply(change, author, lives, mark));
+                let mark = self.deadlines.mark_of(author.dot.incarnation());
+                self.change_scalar(at, context, |scalar| scalar.apply(change, author, incarnations, mark));
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
-                    let sums = known_sums(seen, lives);
+                    let sums = known_sums(seen, incarnations);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
             Change::DropOwn { .. } => {
-                self.change_all_parts(|part| part.drop_leftovers(author.dot.life()));
+                self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));
             }
             Change::Add { members, .. } => self.add_members(members, author, context),
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Sketch { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
-                let mark = self.deadlines.mark_of(author.dot.life());
+                let mark = self.deadlines.mark_of(author.dot.incarnation());
                 self.change_parts(context, |parts| {
                     parts.get_mut::<Shares>(seed).add(author.dot, &registers, mark);
                 });
@@ -228,32 +236,42 @@ impl Object {
 
     /// Removes the large parts of a key that an author removes, if the author had seen all of them. Their memory is freed
     /// later.
-    pub(crate) fn remove_large(&mut self, author: &Author<'_>, lives: &Lives, remains: &mut Remains) {
-        if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(lives) {
+    pub(crate) fn remove_large(
+        &mut self,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        remains: &mut Remains,
+    ) {
+        if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(incarnations) {
             self.parts.remove_large(remains);
         }
     }
 
     /// Applies a change of a kind that format 5 has added.
-    fn apply_newer(&mut self, change: &Change<'_>, author: &Author<'_>, (lives, seed): (&Lives, u64)) {
-        let context = (lives, seed);
+    fn apply_newer(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let context = (incarnations, seed);
         match change {
             Change::Part { change, .. } => {
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
-                    let (key, mark) = (Target::key(&[]), self.deadlines.mark_of(author.dot.life()));
+                    let (key, mark) = (Target::key(&[]), self.deadlines.mark_of(author.dot.incarnation()));
                     let step =
                         |scalar: &mut Scalar| scalar.step(author.dot, total.clone(), &(*by).into(), mark);
                     self.change_scalar_dyn(&key, context, &step);
                 }
-                let around = (lives, self.deadlines.mark_of(author.dot.life()));
-                let written = self.deadlines.written(lives);
+                let around = (incarnations, self.deadlines.mark_of(author.dot.incarnation()));
+                let written = self.deadlines.written(incarnations);
                 let until = self.hidden_until();
                 let is_old = |dot: Dot| written.at(dot) < until;
                 let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
                 self.parts.apply(older, change, author, around, seed);
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
-                let (sums, base) = (known_sums(seen, lives), base.dot(author.dot, lives));
+                let (sums, base) = (known_sums(seen, incarnations), base.dot(author.dot, incarnations));
                 let (patch, own) =
                     ((usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]), own_sums(&sums));
                 let at = Target::key(key);
@@ -265,21 +283,21 @@ impl Object {
             Change::Bit { key, at, digit } => {
                 let key = Target::key(key);
                 self.change_scalar_dyn(&key, context, &|scalar| {
-                    scalar.set_bit(author, *at, *digit, lives.settled());
+                    scalar.set_bit(author, *at, *digit, incarnations.settled());
                 });
             }
-            Change::Value { key, of: (life, number), value } => {
-                if let Some(life) = lives.find(*life) {
-                    let dot = Dot::new(life, (*number).max(1));
+            Change::Value { key, of: (incarnation, number), value } => {
+                if let Some(incarnation) = incarnations.find(*incarnation) {
+                    let dot = Dot::new(incarnation, (*number).max(1));
                     self.change_scalar_dyn(&Target::key(key), context, &|scalar| scalar.state(dot, value));
                 }
             }
             Change::Free { from, until, marks, steps, .. } => {
                 let is_marked = |dot: Dot| {
-                    let (life, number) = (lives.id(dot.life()), dot.number());
-                    marks.iter().any(|(marked, mark)| *marked == life && *mark < number)
+                    let (incarnation, number) = (incarnations.id(dot.incarnation()), dot.number());
+                    marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
                 };
-                let is_old = |dot: Dot| (*from..*until).contains(&lives.time(dot)) && !is_marked(dot);
+                let is_old = |dot: Dot| (*from..*until).contains(&incarnations.time(dot)) && !is_marked(dot);
                 self.free(&is_old, author, steps, context);
             }
             _ => {}
@@ -287,23 +305,28 @@ impl Object {
     }
 
     /// Changes a scalar through a trait object, so that the less frequent changes share one copy of the code.
-    fn change_scalar_dyn(&mut self, at: &Target<'_>, context: (&Lives, u64), change: &dyn Fn(&mut Scalar)) {
+    fn change_scalar_dyn(
+        &mut self,
+        at: &Target<'_>,
+        context: (&Incarnations, u64),
+        change: &dyn Fn(&mut Scalar),
+    ) {
         self.change_scalar(at, context, change);
     }
 
-    fn apply_to_deadlines(&mut self, change: &Change<'_>, author: &Author<'_>, lives: &Lives) {
+    fn apply_to_deadlines(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
         let dot = author.dot;
         match change {
             // A concurrent deadline is for another value.
             Change::Write { at, time, keeps_deadline: false, .. } if at.field.is_none() => {
-                let since = if lives.time(dot) == 0 { 0 } else { clock(*time) };
+                let since = if incarnations.time(dot) == 0 { 0 } else { clock(*time) };
                 self.deadlines.clear(author, &[]);
                 self.deadlines.add(Deadline { dot, since, until: NEVER });
             }
             Change::Clear { at, .. } if at.field.is_none() => self.deadlines.clear(author, &[]),
             Change::Expire { deadline, .. } => {
                 self.deadlines.clear(author, &[]);
-                self.deadlines.add(Deadline { dot, since: lives.time(dot), until: *deadline });
+                self.deadlines.add(Deadline { dot, since: incarnations.time(dot), until: *deadline });
             }
             Change::Deadline { since, until, keeps, .. } => {
                 self.deadlines.clear(author, keeps);
@@ -355,11 +378,15 @@ impl Object {
     }
 
     /// Returns the rest of this content, if there is any.
-    pub(crate) fn copied_more(&self, cells: &Range<u32>, lives: &Lives) -> Option<CopiedMore<'_>> {
+    pub(crate) fn copied_more(
+        &self,
+        cells: &Range<u32>,
+        incarnations: &Incarnations,
+    ) -> Option<CopiedMore<'_>> {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Sketch);
         let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
         let is_first = cells.start == 0;
-        let follows = |one: &Deadline| one.since == self.default_since(one.dot, lives);
+        let follows = |one: &Deadline| one.since == self.default_since(one.dot, incarnations);
         let sinces = if is_first && !self.deadlines.iter().all(follows) {
             self.deadlines.iter().map(|one| one.since).collect()
         } else {
@@ -382,7 +409,7 @@ impl Object {
         copy: Copied<'_>,
         more: Option<CopiedMore<'_>>,
         name: &impl Fn(Dot) -> Dot,
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
     ) {
         let Copied { scalar, fields, members, sketches, deadlines } = copy;
         if !scalar.is_empty() {
@@ -392,7 +419,7 @@ impl Object {
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
         for (at, (dot, until)) in deadlines.into_iter().enumerate() {
             let dot = name(dot);
-            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, lives));
+            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, incarnations));
             self.deadlines.add(Deadline { dot, since, until });
         }
         let fields = (!fields.is_empty()).then_some(AnyCopy::Hash(fields));
@@ -420,36 +447,44 @@ impl Object {
         if let Some(expired) = self.expired.take() {
             // Pieces are made at different times, so all values are arranged anew.
             self.join(expired.content, seed);
-            self.arrange(lives, seed);
+            self.arrange(incarnations, seed);
         }
         self.tidy();
     }
 
     /// Returns the time at which a deadline began, unless a copy says that: the time of the write that set it.
-    fn default_since(&self, dot: Dot, lives: &Lives) -> u64 {
-        let rounded = lives.time(dot);
+    fn default_since(&self, dot: Dot, incarnations: &Incarnations) -> u64 {
+        let rounded = incarnations.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
     }
 }
 
 impl Scalar {
     /// Applies a change of this string, counter or field. The author's steps up to the number `mark` belong to an earlier sum.
-    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, lives: &Lives, mark: u64) {
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        mark: u64,
+    ) {
         match change {
             Change::Step { total, by, .. } => self.step(author.dot, total.clone(), by, mark),
-            Change::Fold { last: (life, number), total, seen, .. } => {
+            Change::Fold { last: (incarnation, number), total, seen, .. } => {
                 // A sum of unknown steps can only come from damaged bytes. No removal could have seen it.
-                let is_known = |life: &Life| (1..=lives.known(*life)).contains(number);
-                if let Some(life) = lives.find(*life).filter(is_known) {
-                    let new = (Dot::new(life, *number), total.clone());
-                    let is_of_site = |dot: Dot| lives.are_of_one_site(dot.life(), author.dot.life());
-                    self.fold(author, new, &own_sums(&known_sums(seen, lives)), is_of_site);
+                let is_known =
+                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
+                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
+                    let new = (Dot::new(incarnation, *number), total.clone());
+                    let is_of_site =
+                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
                 }
             }
             Change::Write { time, value, seen, .. } => {
-                self.write(author, *time, value, &own_sums(&known_sums(seen, lives)));
+                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
             }
-            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, lives))),
+            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
             _ => {}
         }
     }

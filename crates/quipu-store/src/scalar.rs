@@ -9,12 +9,12 @@
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Steps.* Each life has one entry: the sum of all its steps since the entry began. A clearing command removes a
+//! *Steps.* Each incarnation has one entry: the sum of all its steps since the entry began. A clearing command removes a
 //! prefix of each entry, which is everything that its author had seen, and records the sum of the prefix. Of two
 //! concurrent prefixes the longer one counts, so nothing is subtracted twice. An entry that is removed entirely is
 //! dropped. If a concurrent step arrives later, its increment tells which part of the sum was removed.
 //!
-//! *Ended lives.* Each start of a site is a new life. The site therefore folds the entries of its earlier lives into
+//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of its earlier incarnations into
 //! one sum, once all members have them. A clearing command removes the sum if its author had seen the latest of these
 //! steps, because that one had seen all others. Otherwise the sum stays, even if the author had seen some of the steps.
 //! That can only happen to sites which were no members, or had lost data.
@@ -35,7 +35,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
 use crate::change::SeenSum;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::tally::{Packed, Tally};
 use crate::value::{State, Value, Write};
@@ -44,7 +44,7 @@ use parts::sort;
 pub(crate) use score::{Rule, Written, score_in};
 pub(crate) use shown::Shown;
 
-/// Approximate size of a write without its value, or of one life's steps, in a copy of the store, in bytes.
+/// Approximate size of a write without its value, or of one incarnation's steps, in a copy of the store, in bytes.
 const PART: usize = 32;
 
 /// A written value, or the steps of a counter, or both.
@@ -66,7 +66,7 @@ struct More {
     bits: Option<Box<Bits>>,
 }
 
-/// The steps of several ended lives of one site.
+/// The steps of several ended incarnations of one site.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Folded {
     /// The latest of these steps.
@@ -79,7 +79,7 @@ fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SmallVec<[Steps; 
     Vec::deserialize(deserializer).map(|steps| steps.into_iter().collect())
 }
 
-/// The steps of one life.
+/// The steps of one incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Steps {
     /// Number of the first step of the entry.
@@ -116,7 +116,7 @@ impl Steps {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the life's next step, with this sum and increment, does not add to the entry. A key that has expired
+    /// Returns true if the incarnation's next step, with this sum and increment, does not add to the entry. A key that has expired
     /// begins anew, and the older steps can still be there for other sites.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
@@ -144,7 +144,7 @@ impl Scalar {
         else {
             return None;
         };
-        let is_twice = steps.windows(2).any(|pair| pair[0].last.life() == pair[1].last.life());
+        let is_twice = steps.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
         if !writes.is_empty() || is_twice || steps.iter().any(|steps| steps.removed.0 > 0) {
             return None;
         }
@@ -263,12 +263,12 @@ impl Scalar {
         }
     }
 
-    /// Removes everything that the author had seen. `seen` lists the steps of other lives among it.
+    /// Removes everything that the author had seen. `seen` lists the steps of other incarnations among it.
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         self.write.take_if(|write| is_seen(author, write));
         let Some(more) = &mut self.more else { return };
         more.writes.retain(|write| !is_seen(author, write));
-        more.steps.retain(|steps| steps.last.life() != author.dot.life());
+        more.steps.retain(|steps| steps.last.incarnation() != author.dot.incarnation());
         more.folded.retain(|folded| !author.has_seen(folded.last));
         more.remove(author, seen);
         if self.write.is_none() {
@@ -294,7 +294,7 @@ impl Scalar {
         let more = self.more.get_or_insert_default();
         let (last, mut total) = new;
         let same = more.folded.iter().find(|folded| folded.last == last);
-        let mut steps = more.steps.iter().filter(|steps| steps.last.life() == last.life());
+        let mut steps = more.steps.iter().filter(|steps| steps.last.incarnation() == last.incarnation());
         let is_alive = same.is_some() || steps.any(|steps| steps.removed.0 < last.number());
         if let Some(same) = same {
             // Two copies of the site have done this. All sites must choose the same sum.
@@ -312,7 +312,7 @@ impl Scalar {
     /// previous step. If the entry has no step after `mark`, the author begins a new one.
     pub(crate) fn step(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let steps = &mut self.more.get_or_insert_default().steps;
-        let latest = steps.iter_mut().rfind(|steps| steps.last.life() == dot.life());
+        let latest = steps.iter_mut().rfind(|steps| steps.last.incarnation() == dot.incarnation());
         match latest {
             Some(entry) if entry.last.number() > dot.number() => {}
             Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
@@ -330,25 +330,25 @@ impl Scalar {
         }
     }
 
-    /// Numbers the life's pending steps, and returns the sum of its entry. Returns `None` if nothing is pending.
+    /// Numbers the incarnation's pending steps, and returns the sum of its entry. Returns `None` if nothing is pending.
     pub(crate) fn number_steps(&mut self, dot: Dot) -> Option<Number> {
         let steps = &mut self.more.as_mut()?.steps;
-        let pending = Dot::new(dot.life(), Dot::PENDING);
+        let pending = Dot::new(dot.incarnation(), Dot::PENDING);
         let entry = steps.iter_mut().find(|steps| steps.last == pending)?;
         entry.last = dot;
         entry.first = entry.first.min(dot.number());
         Some(entry.total.clone())
     }
 
-    /// Returns the latest entry of a life.
-    pub(crate) fn steps_of(&self, life: Life) -> Option<&Steps> {
-        self.steps().iter().rfind(|steps| steps.last.life() == life)
+    /// Returns the latest entry of an incarnation.
+    pub(crate) fn steps_of(&self, incarnation: Incarnation) -> Option<&Steps> {
+        self.steps().iter().rfind(|steps| steps.last.incarnation() == incarnation)
     }
 
-    /// Returns the steps of other lives that a clearing command of `life` removes, the latest first.
-    pub(crate) fn seen_sums(&self, life: Life) -> impl Iterator<Item = SeenSum> + '_ {
-        let others = self.steps().iter().rev().filter(move |steps| steps.last.life() != life);
-        others.map(|steps| SeenSum { life: steps.last.life(), total: steps.total.clone() })
+    /// Returns the steps of other incarnations that a clearing command of `incarnation` removes, the latest first.
+    pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
+        let others = self.steps().iter().rev().filter(move |steps| steps.last.incarnation() != incarnation);
+        others.map(|steps| SeenSum { incarnation: steps.last.incarnation(), total: steps.total.clone() })
     }
 
     /// Returns the last step and the remaining sum of each entry and of each folded sum.
@@ -359,7 +359,7 @@ impl Scalar {
 
     /// Returns the number of the first step of the sum that contains a step, if that is not removed.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
-        let mut steps = self.steps().iter().filter(|steps| steps.last.life() == dot.life());
+        let mut steps = self.steps().iter().filter(|steps| steps.last.incarnation() == dot.incarnation());
         let has_it = |steps: &&Steps| {
             (steps.first..=steps.last.number()).contains(&dot.number()) && steps.removed.0 < dot.number()
         };
@@ -394,13 +394,13 @@ impl Scalar {
         if self.more.is_none() { self.write.as_ref().filter(|write| !write.value.is_missing()) } else { None }
     }
 
-    fn latest(&self, lives: &Lives) -> Option<&Write> {
-        self.present().max_by_key(|write| write.rank(lives))
+    fn latest(&self, incarnations: &Incarnations) -> Option<&Write> {
+        self.present().max_by_key(|write| write.rank(incarnations))
     }
 
     /// Returns the write that readers see, unless they see a number.
-    pub(crate) fn base(&self, lives: &Lives) -> Option<Dot> {
-        let latest = self.latest(lives)?;
+    pub(crate) fn base(&self, incarnations: &Incarnations) -> Option<Dot> {
+        let latest = self.latest(incarnations)?;
         matches!(self.shown_on(Some(latest)), Shown::Bytes(_)).then_some(latest.dot)
     }
 
@@ -417,8 +417,8 @@ impl Scalar {
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    pub(crate) fn dump(&self, lives: &Lives) -> String {
-        let name = |dot: Dot| (lives.id(dot.life()), dot.number());
+    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
         let mut writes: Vec<_> = self
             .writes()
             .map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)))
@@ -433,7 +433,7 @@ impl Scalar {
         folded.sort_unstable();
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
-            return format!("{:?} {steps:?} {folded:?}", bits.on(self.latest(lives)));
+            return format!("{:?} {steps:?} {folded:?}", bits.on(self.latest(incarnations)));
         }
         format!("{writes:?} {steps:?} {folded:?}")
     }
@@ -451,27 +451,27 @@ fn is_replaced(write: &Write) -> bool {
     write.value.state() == Some(State::Replaced)
 }
 
-/// Returns true if the author of a change had seen a write. A copy may have a later one of the same life, and then also the
+/// Returns true if the author of a change had seen a write. A copy may have a later one of the same incarnation, and then also the
 /// patches that need it.
 fn is_seen(author: &Author<'_>, write: &Write) -> bool {
     is_seen_dot(author, write.dot)
 }
 
 fn is_seen_dot(author: &Author<'_>, dot: Dot) -> bool {
-    author.has_seen(dot) && !(dot.life() == author.dot.life() && dot > author.dot)
+    author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
 }
 
 impl More {
     /// Removes the steps that the author had seen, and drops what is removed entirely.
     fn remove(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         for sum in seen {
-            self.remove_prefix(sum.life, author.seen_of(sum.life), &sum.total);
+            self.remove_prefix(sum.incarnation, author.seen_of(sum.incarnation), &sum.total);
         }
         self.steps.retain(|steps| steps.is_alive());
     }
 
-    fn remove_prefix(&mut self, life: Life, until: u64, total: &Number) {
-        let entries = self.steps.iter_mut().filter(|steps| steps.last.life() == life);
+    fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
+        let entries = self.steps.iter_mut().filter(|steps| steps.last.incarnation() == incarnation);
         for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
             entry.removed = (until, total.clone());
         }

@@ -32,8 +32,8 @@ use crate::commands::RESERVED;
 use crate::content::Content;
 use crate::databases::Databases;
 use crate::frame::{Frame, FrameError, Header, OLDEST, Parsed, TIMED};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::keyspace::Keyspace;
-use crate::lives::{Author, Dot, Life, Lives};
 use crate::lookups::Lookups;
 use crate::number::Number;
 use crate::script::Scripts;
@@ -67,10 +67,10 @@ const WRONG: u64 = 60_000;
 /// the frames of other sites in with [`Store::receive`]. Two stores with equal [versions](Store::version) have equal
 /// content.
 pub struct Store {
-    pub(crate) lives: Lives,
+    pub(crate) incarnations: Incarnations,
     pub(crate) keys: Keyspace,
     pub(crate) rng: fastrand::Rng,
-    pub(crate) me: Life,
+    pub(crate) me: Incarnation,
     /// The host's clock. It only goes back if it was wrong.
     pub(crate) now: u64,
     /// The format in which the store writes. It only grows.
@@ -83,7 +83,7 @@ pub struct Store {
     sealed: VecDeque<Frame>,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
-    /// The changes that every member has, by life.
+    /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
     examined: Examined,
     pub(crate) watched: Watched,
@@ -131,7 +131,7 @@ impl Store {
     /// number at each start. `seed` is a secret random number.
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
-            lives: Lives::new(me),
+            incarnations: Incarnations::new(me),
             keys: Keyspace::new(seed),
             rng: fastrand::Rng::with_seed(seed),
             me: 0,
@@ -183,7 +183,7 @@ impl Store {
     /// Begins the interval of the current time, if changes have times.
     pub(crate) fn note_time(&mut self) {
         if self.format >= TIMED {
-            self.lives.note_time(self.me, self.lives.known(self.me) + 1, self.now);
+            self.incarnations.note_time(self.me, self.incarnations.known(self.me) + 1, self.now);
         }
     }
 
@@ -194,19 +194,19 @@ impl Store {
 
     /// Returns the id that this store writes as.
     pub fn id(&self) -> ReplicaId {
-        self.lives.id(self.me)
+        self.incarnations.id(self.me)
     }
 
     /// Returns the version vector of all changes that this store knows.
     pub fn version(&self) -> VersionVector {
-        self.lives.version()
+        self.incarnations.version()
     }
 
     /// Returns the latest changes that no other known change had seen. Frames are applied in causal order, so a store
     /// that knows these changes knows the whole [version](Store::version). There are few of them, however often the
     /// sites were restarted.
     pub fn frontier(&self) -> VersionVector {
-        self.lives.frontier()
+        self.incarnations.frontier()
     }
 
     /// Returns the changes made here since the last call, in order. The host appends them to its log and sends them to
@@ -233,64 +233,71 @@ impl Store {
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
-        if !self.lives.has_room_for(&[header.life]) {
+        if !self.incarnations.has_room_for(&[header.incarnation]) {
             return Err(FrameError::Malformed { at: 0 });
         }
-        let life = self.lives.index_of(header.life);
-        if header.first + header.count - 1 <= self.lives.known(life) {
+        let incarnation = self.incarnations.index_of(header.incarnation);
+        if header.first + header.count - 1 <= self.incarnations.known(incarnation) {
             return Ok(Receipt::Known);
         }
         let arrived = |(id, number): &(ReplicaId, u64)| {
-            self.lives.find(*id).is_some_and(|life| self.lives.known(life) >= *number)
+            self.incarnations
+                .find(*id)
+                .is_some_and(|incarnation| self.incarnations.known(incarnation) >= *number)
         };
-        if header.first != self.lives.known(life) + 1 || !header.seen.iter().all(arrived) {
+        if header.first != self.incarnations.known(incarnation) + 1 || !header.seen.iter().all(arrived) {
             return Ok(Receipt::Early);
         }
         self.seal();
-        if header.time > self.now && self.lives.are_of_one_site(life, self.me) {
-            // An earlier life of this site has told others that it hides what expired until then.
+        if header.time > self.now && self.incarnations.are_of_one_site(incarnation, self.me) {
+            // An earlier incarnation of this site has told others that it hides what expired until then.
             self.set_time(header.time.saturating_add(self.lag));
         }
-        if parsed.changes.contains(&Change::Flush) && !self.can_flush(life, header) {
+        if parsed.changes.contains(&Change::Flush) && !self.can_flush(incarnation, header) {
             return Ok(Receipt::Forgotten);
         }
         // The author knows that all sites can read this format.
         self.write_format(header.version);
         for (id, number) in &header.seen {
-            let seen = self.lives.index_of(*id);
-            self.lives.note_seen(life, seen, *number);
+            let seen = self.incarnations.index_of(*id);
+            self.incarnations.note_seen(incarnation, seen, *number);
         }
         if header.first == 1 {
-            self.lives.begin(life);
+            self.incarnations.begin(incarnation);
         }
         if header.version >= TIMED {
-            self.lives.note_time(life, header.first, header.time);
+            self.incarnations.note_time(incarnation, header.first, header.time);
         }
         let (first, last) = (header.first, header.first + header.count - 1);
-        let seen = self.lives.seen_by(life).to_vec();
-        self.apply(parsed, life, &seen, false);
-        self.lives.set_known(life, last);
-        self.recent.add(Frame { life: self.lives.id(life), first, last, bytes: frame.to_vec() });
+        let seen = self.incarnations.seen_by(incarnation).to_vec();
+        self.apply(parsed, incarnation, &seen, false);
+        self.incarnations.set_known(incarnation, last);
+        self.recent.add(Frame {
+            incarnation: self.incarnations.id(incarnation),
+            first,
+            last,
+            bytes: frame.to_vec(),
+        });
         Ok(Receipt::Applied)
     }
 
     /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a flush: the frame's
     /// own flush and the reserved key are left out.
-    fn apply(&mut self, frame: Parsed<'_>, life: Life, seen: &[u64], is_again: bool) {
+    fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
         let Parsed { header, changes, mut steps } = frame;
         let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
         for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
             let is_done = is_again && change.key() == RESERVED
-                || self.decisions.note(change, header.version, self.lives.id(self.me));
+                || self.decisions.note(change, header.version, self.incarnations.id(self.me));
             if *change == Change::Flush {
-                self.flush_seen(life, number, seen);
+                self.flush_seen(incarnation, number, seen);
             } else if !is_done {
                 self.before_change(change.key());
                 self.track_change(change);
-                let author = Author { dot: Dot::new(life, number), seen };
+                let author = Author { dot: Dot::new(incarnation, number), seen };
                 let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
                 let before = removes.then(|| self.keys.len());
-                self.keys.apply(change, &author, &self.lives, self.me, &mut self.leftovers);
+                self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
                 self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
                 if change.key() == RESERVED {
                     self.learn_places();
@@ -309,8 +316,8 @@ impl Store {
                 self.before_change(step.key);
                 self.track_increment(step.key, || Number::from(step.total).minus(&step.before.into()));
                 self.keys.expect_cell(index);
-                let author = Author { dot: Dot::new(life, number), seen };
-                self.keys.apply_step(&step, &author, &self.lives, self.me, &mut self.leftovers);
+                let author = Author { dot: Dot::new(incarnation, number), seen };
+                self.keys.apply_step(&step, &author, &self.incarnations, self.me, &mut self.leftovers);
                 self.note_change(step.key);
                 number += 1;
             }
@@ -326,23 +333,24 @@ impl Store {
             self.number_steps(cell, &before);
         }
         let me = self.me;
-        self.keys.number_all_steps(me, self.lives.known(me), &mut self.run);
+        self.keys.number_all_steps(me, self.incarnations.known(me), &mut self.run);
         let steps = self.run.count();
         self.count += steps;
         if self.count == 0 {
             return;
         }
-        self.lives.set_known(me, self.lives.known(me) + steps);
-        let first = self.lives.known(me) + 1 - self.count;
-        let seen = self.lives.news_for(me);
+        self.incarnations.set_known(me, self.incarnations.known(me) + steps);
+        let first = self.incarnations.known(me) + 1 - self.count;
+        let seen = self.incarnations.news_for(me);
         for (id, number) in &seen {
-            let life = self.lives.index_of(*id);
-            self.lives.note_seen(me, life, *number);
+            let incarnation = self.incarnations.index_of(*id);
+            self.incarnations.note_seen(me, incarnation, *number);
         }
         if first == 1 {
-            self.lives.begin(me);
+            self.incarnations.begin(me);
         }
-        let header = Header::new(self.format, self.lives.id(me), first, (self.count, steps), self.now, seen);
+        let header =
+            Header::new(self.format, self.incarnations.id(me), first, (self.count, steps), self.now, seen);
         let frame = Frame::new(&header, &self.changes, self.run.bytes());
         if !self.recent.is_unused {
             self.recent.add(frame.clone());
@@ -356,7 +364,7 @@ impl Store {
 
     /// Puts the pending steps of a counter into the current frame. `before` is the sum before these steps.
     fn number_steps(&mut self, cell: u32, before: &Number) {
-        let number = self.lives.known(self.me) + 1;
+        let number = self.incarnations.known(self.me) + 1;
         if let Some((key, total)) = self.keys.number_steps(self.me, cell, number) {
             let by = total.minus(before);
             self.append(&Change::Step { at: Target::key(&key), total, by });
@@ -379,8 +387,8 @@ impl Store {
     /// Numbers a change and puts it into the current frame.
     fn append(&mut self, change: &Change<'_>) -> Dot {
         debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
-        let number = self.lives.known(self.me) + 1;
-        self.lives.set_known(self.me, number);
+        let number = self.incarnations.known(self.me) + 1;
+        self.incarnations.set_known(self.me, number);
         let changes = std::mem::take(&mut self.changes);
         self.changes =
             postcard::to_extend(change, changes).expect("a change has no part that cannot be encoded");
@@ -401,8 +409,8 @@ impl Store {
             self.number_steps(cell, &before);
         }
         let dot = self.append(change);
-        let author = Author { dot, seen: self.lives.all_known() };
-        self.keys.apply(change, &author, &self.lives, self.me, &mut self.leftovers);
+        let author = Author { dot, seen: self.incarnations.all_known() };
+        self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
         if change.key() == RESERVED {
             self.learn_places();
         }
@@ -432,7 +440,7 @@ impl Store {
     pub(crate) fn step(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
         self.track_increment(key, || by.clone());
-        self.keys.step(self.me, key, by, (&self.lives, self.format));
+        self.keys.step(self.me, key, by, (&self.incarnations, self.format));
         note_watched(&mut self.watched, key);
     }
 
@@ -487,7 +495,7 @@ impl Store {
 impl Store {
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
         let keys = self.keys.iter();
-        keys.map(|(name, content)| (name.to_vec(), content.dump(&self.lives))).collect()
+        keys.map(|(name, content)| (name.to_vec(), content.dump(&self.incarnations))).collect()
     }
 }
 

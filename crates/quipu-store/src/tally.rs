@@ -1,8 +1,8 @@
-//! The steps that one life has made on a counter, in little memory.
+//! The steps that one incarnation has made on a counter, in little memory.
 
-use crate::lives::{Dot, Life};
+use crate::incarnations::{Dot, Incarnation};
 
-/// The steps of one life. None of them is removed.
+/// The steps of one incarnation. None of them is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tally {
     /// Number of the first step.
@@ -13,11 +13,11 @@ pub(crate) struct Tally {
     pub(crate) total: i64,
 }
 
-/// The encoded form of a [`Tally`], or of the sum of several ended lives of a site: 17 bytes without alignment. Sums beyond
-/// 2^39, numbers beyond 2^40 and lives from [`LIVES`] on do not fit. The general form of a counter holds them.
+/// The encoded form of a [`Tally`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
+/// 2^39, numbers beyond 2^40 and incarnations from [`LIVES`] on do not fit. The general form of a counter holds them.
 #[derive(Clone, Copy)]
 pub(crate) struct Packed {
-    /// The high byte of the life, plus one. The value 0 is left to enums that contain this. The sum of several lives has
+    /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of several incarnations has
     /// the first bit set.
     high: std::num::NonZeroU8,
     low: u8,
@@ -26,11 +26,11 @@ pub(crate) struct Packed {
     last: [u8; 5],
 }
 
-/// The first life without an encoded form.
-pub(crate) const LIVES: Life = 0x7f00;
+/// The first incarnation without an encoded form.
+pub(crate) const INCARNATIONS: Incarnation = 0x7f00;
 
-/// The bit of a life that marks the sum of several lives.
-const FOLDED: Life = 1 << 15;
+/// The bit of an incarnation that marks the sum of several incarnations.
+const FOLDED: Incarnation = 1 << 15;
 
 /// The encoded [`Dot::PENDING`].
 const PENDING: u64 = (1 << 40) - 1;
@@ -39,28 +39,29 @@ impl Packed {
     /// Encodes a tally. Returns `None` if it does not fit.
     #[inline]
     pub(crate) fn new(tally: Tally) -> Option<Self> {
-        let [high, low] = Some(tally.last.life()).filter(|life| *life < LIVES)?.to_be_bytes();
+        let [high, low] =
+            Some(tally.last.incarnation()).filter(|incarnation| *incarnation < INCARNATIONS)?.to_be_bytes();
         let high = std::num::NonZeroU8::new(high + 1)?;
         let (first, last) = (narrow(tally.first)?, narrow(tally.last.number())?);
         Some(Self { high, low, total: narrow_total(tally.total)?, first, last })
     }
 
-    /// Encodes the sum of several ended lives of a site. `last` is the latest of their steps.
+    /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their steps.
     pub(crate) fn folded(last: Dot, total: i64) -> Option<Self> {
         let mut sum = Self::new(Tally { first: last.number(), last, total })?;
         sum.high |= 1 << 7;
         Some(sum)
     }
 
-    /// Returns true for the sum of several ended lives.
+    /// Returns true for the sum of several ended incarnations.
     pub(crate) const fn is_folded(&self) -> bool {
-        self.life() >= FOLDED
+        self.incarnation() >= FOLDED
     }
 
-    /// Returns the life. That of a folded sum is no life below [`LIVES`], because no further step belongs to it.
+    /// Returns the incarnation. That of a folded sum is no incarnation below [`LIVES`], because no further step belongs to it.
     #[inline]
-    pub(crate) const fn life(&self) -> Life {
-        Life::from_be_bytes([self.high.get() - 1, self.low])
+    pub(crate) const fn incarnation(&self) -> Incarnation {
+        Incarnation::from_be_bytes([self.high.get() - 1, self.low])
     }
 
     #[inline]
@@ -70,7 +71,7 @@ impl Packed {
 
     #[inline]
     pub(crate) fn last(&self) -> Dot {
-        Dot::new(self.life() & !FOLDED, wide(self.last))
+        Dot::new(self.incarnation() & !FOLDED, wide(self.last))
     }
 
     /// Returns true if the latest steps are not in a frame yet.
@@ -136,23 +137,27 @@ mod tests {
 
     #[test]
     fn tallies_come_back_as_they_were_or_do_not_fit() {
-        for (life, number, total) in [
+        for (incarnation, number, total) in [
             (0, 1, 0),
-            (LIVES - 1, PENDING - 1, (1 << 39) - 1),
+            (INCARNATIONS - 1, PENDING - 1, (1 << 39) - 1),
             (255, 255, -(1 << 39)),
             (256, Dot::PENDING, -1),
         ] {
-            let tally = Tally { first: number, last: Dot::new(life, number), total };
+            let tally = Tally { first: number, last: Dot::new(incarnation, number), total };
             let packed = Packed::new(tally).unwrap();
             assert_eq!(packed.tally(), tally);
-            assert_eq!((packed.life(), packed.is_folded()), (life, false));
+            assert_eq!((packed.incarnation(), packed.is_folded()), (incarnation, false));
             assert_eq!(packed.is_pending(), number == Dot::PENDING);
             let folded = Packed::folded(tally.last, total).unwrap();
             assert_eq!((folded.last(), folded.total(), folded.is_folded()), (tally.last, total, true));
-            assert!(folded.life() >= LIVES);
+            assert!(folded.incarnation() >= INCARNATIONS);
         }
-        for (life, number, total) in [(LIVES, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)] {
-            assert!(Packed::new(Tally { first: number, last: Dot::new(life, number), total }).is_none());
+        for (incarnation, number, total) in
+            [(INCARNATIONS, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)]
+        {
+            assert!(
+                Packed::new(Tally { first: number, last: Dot::new(incarnation, number), total }).is_none()
+            );
         }
         assert_eq!(size_of::<Packed>(), 17);
     }

@@ -5,8 +5,8 @@ use quipu_crdt::{NodeName, ReplicaId};
 use crate::{FORMAT, Replies, Reply, Store};
 
 /// Returns an empty store that writes the latest format.
-pub(crate) fn store(name: &str, life: u64) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(name), life), 7);
+pub(crate) fn store(name: &str, incarnation: u64) -> Store {
+    let mut store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), 7);
     store.write_format(FORMAT);
     store
 }

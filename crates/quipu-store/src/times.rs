@@ -1,17 +1,17 @@
 //! The times at which changes were made.
 //!
-//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list for each life: the
+//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list for each incarnation: the
 //! first change of each interval. All sites compute the same lists from the same frames.
 
 use serde::{Deserialize, Serialize};
 
-use crate::lives::{Dot, Life};
+use crate::incarnations::{Dot, Incarnation};
 
 /// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While another site is
 /// away, a list grows by at most 16 bytes in each interval.
 const INTERVAL: u64 = 200;
 
-/// For each life, the number of the first change in each interval, and the beginning of the interval.
+/// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Times {
     rows: Vec<Vec<(u64, u64)>>,
@@ -25,9 +25,9 @@ pub(crate) const fn interval(time: u64) -> u64 {
 }
 
 impl Times {
-    /// Records that the changes of a life from `first` on were made at a time or later.
-    pub(crate) fn note(&mut self, life: Life, first: u64, time: u64) {
-        let (at, time) = (usize::from(life), interval(time));
+    /// Records that the changes of an incarnation from `first` on were made at a time or later.
+    pub(crate) fn note(&mut self, incarnation: Incarnation, first: u64, time: u64) {
+        let (at, time) = (usize::from(incarnation), interval(time));
         if self.rows.len() <= at {
             self.rows.resize(at + 1, Vec::new());
         }
@@ -39,9 +39,9 @@ impl Times {
         self.latest = self.latest.max(time);
     }
 
-    /// Replaces the times of a life with those that another store has under the index `there`.
-    pub(crate) fn copy_row(&mut self, life: Life, other: &Self, there: Life) {
-        let at = usize::from(life);
+    /// Replaces the times of an incarnation with those that another store has under the index `there`.
+    pub(crate) fn copy_row(&mut self, incarnation: Incarnation, other: &Self, there: Incarnation) {
+        let at = usize::from(incarnation);
         self.rows.resize(self.rows.len().max(at + 1), Vec::new());
         self.rows[at] = other.rows.get(usize::from(there)).cloned().unwrap_or_default();
         self.latest = self.latest.max(other.latest);
@@ -49,7 +49,7 @@ impl Times {
 
     /// Returns the beginning of the interval in which a change was made, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
-        let Some(row) = self.rows.get(usize::from(dot.life())) else { return 0 };
+        let Some(row) = self.rows.get(usize::from(dot.incarnation())) else { return 0 };
         match row.last() {
             // Most changes are recent.
             Some((first, time)) if *first <= dot.number() => *time,
@@ -60,9 +60,9 @@ impl Times {
         }
     }
 
-    /// Returns the number of a life's last change in an interval that began before a time.
-    pub(crate) fn last_before(&self, life: Life, time: u64) -> u64 {
-        let row = self.rows.get(usize::from(life));
+    /// Returns the number of an incarnation's last change in an interval that began before a time.
+    pub(crate) fn last_before(&self, incarnation: Incarnation, time: u64) -> u64 {
+        let row = self.rows.get(usize::from(incarnation));
         let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
         // The list can have begun later.
         later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))

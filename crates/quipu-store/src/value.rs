@@ -4,7 +4,7 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::lives::{Dot, Lives};
+use crate::incarnations::{Dot, Incarnations};
 
 /// Longest string, in bytes.
 pub(crate) const LONGEST: usize = 512 << 20;
@@ -167,8 +167,8 @@ impl Value {
 
 impl Write {
     /// Orders concurrent writes by time, and then by author, so that all sites agree.
-    pub(crate) fn rank(&self, lives: &Lives) -> (u64, ReplicaId) {
-        (self.at, lives.id(self.dot.life()))
+    pub(crate) fn rank(&self, incarnations: &Incarnations) -> (u64, ReplicaId) {
+        (self.at, incarnations.id(self.dot.incarnation()))
     }
 }
 

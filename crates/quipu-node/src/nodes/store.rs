@@ -37,7 +37,7 @@ pub(super) enum Serves {
 /// A counter or a set in a [`Site`]: the server's storage and replication, run as a node.
 ///
 /// Requests become commands. Every frame, whether written here or received, is durable before the reply and before any
-/// message. After a crash, the frames are read back. Each start is a new life of the site.
+/// message. After a crash, the frames are read back. Each start is a new incarnation of the site.
 pub struct StoreNode {
     serves: Serves,
     site: Site,
@@ -54,8 +54,8 @@ pub struct StoreNode {
 struct Other {
     id: NodeId,
     name: NodeName,
-    /// The life of the node to which this one is linked.
-    life: Option<ReplicaId>,
+    /// The incarnation of the node to which this one is linked.
+    incarnation: Option<ReplicaId>,
 }
 
 impl StoreNode {
@@ -74,11 +74,12 @@ impl StoreNode {
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: Vec<Record>) {
-        let life = if self.lacks_incarnation { 0 } else { cx.boot() };
-        let me = ReplicaId::new(NodeName::new(cx.me().as_str()), life);
+        let incarnation = if self.lacks_incarnation { 0 } else { cx.boot() };
+        let me = ReplicaId::new(NodeName::new(cx.me().as_str()), incarnation);
         self.site = open(me, cx.boot(), &mut self.log, recovered);
         self.persisted = self.log.frames.len();
-        let other = |id: &NodeId| Other { id: id.clone(), name: NodeName::new(id.as_str()), life: None };
+        let other =
+            |id: &NodeId| Other { id: id.clone(), name: NodeName::new(id.as_str()), incarnation: None };
         self.peers = cx.peers().map(other).collect();
         self.record(cx);
         self.send(cx, true);
@@ -218,8 +219,8 @@ impl StoreNode {
             return;
         };
         let name = other.name;
-        if other.life != Some(hello.life) {
-            other.life = Some(hello.life);
+        if other.incarnation != Some(hello.incarnation) {
+            other.incarnation = Some(hello.incarnation);
             self.pass(cx, Input::Unlinked(name));
             // Nodes have names of their own and the same cluster, so nothing speaks against the link.
             let _ = self.site.link(&hello);
@@ -231,7 +232,7 @@ impl StoreNode {
     }
 }
 
-/// Creates the site from the frames of its earlier lives.
+/// Creates the site from the frames of its earlier incarnations.
 fn open(me: ReplicaId, seed: u64, log: &mut MemoryLog, recovered: Vec<Record>) -> Site {
     let (mut store, mut waiting) = (Store::new(me, seed), Waiting::default());
     for record in recovered {

@@ -56,7 +56,7 @@ pub(crate) struct Acl {
     /// True if some user may not do everything, so that commands must be checked.
     pub(crate) is_on: bool,
     pub(crate) log: Log,
-    /// The life of the store and its number of changes when the users were read.
+    /// The incarnation of the store and its number of changes when the users were read.
     read: Option<(ReplicaId, u64)>,
 }
 
@@ -265,8 +265,8 @@ impl Server {
     pub(crate) fn read_users(&mut self) {
         let here = self.shard.range;
         self.enter(self.first());
-        let life = self.site.store.id();
-        self.acl.read = Some((life, self.site.store.changes_of(RESERVED)));
+        let incarnation = self.site.store.id();
+        self.acl.read = Some((incarnation, self.site.store.changes_of(RESERVED)));
         let users = Arc::new(Users::new(self.stored_users(), &self.config));
         self.acl.is_on = users.iter().any(|(_, user)| !user.is_unlimited());
         self.acl.users = users;

@@ -37,7 +37,7 @@ const WAITING: usize = 8 << 20;
 /// Bytes that a waiting name takes beside its length.
 const NAME: usize = 64;
 
-/// Time after which a sign of life follows the last event. Many proxies close a silent connection after a minute.
+/// Time after which a sign of incarnation follows the last event. Many proxies close a silent connection after a minute.
 const SILENCE: Duration = Duration::from_secs(15);
 
 /// Most entries of a large value that an event shows.

@@ -254,7 +254,7 @@ impl Follower {
             import.start_again()?;
         }
         self.progress.set(Stage::Copies);
-        // Empty lines are signs of life until the copy is ready.
+        // Empty lines are signs of incarnation until the copy is ready.
         let mark = loop {
             match input.line()? {
                 Some(b"") => import.count_evicted()?,

@@ -38,7 +38,7 @@ struct Known {
     holder: Holder,
     /// True if it is on the same machine as this server.
     is_near: bool,
-    /// The time of the latest sign of life. `None` if the server gives none.
+    /// The time of the latest sign of incarnation. `None` if the server gives none.
     heard: Option<u64>,
 }
 

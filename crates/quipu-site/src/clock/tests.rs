@@ -39,8 +39,8 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-fn open(at: usize, life: u64, format: u8, wall: u64, log: &mut MemoryLog) -> Site {
-    let (mut store, mut waiting) = (Store::new(ReplicaId::new(name(at), life), 7), Waiting::default());
+fn open(at: usize, incarnation: u64, format: u8, wall: u64, log: &mut MemoryLog) -> Site {
+    let (mut store, mut waiting) = (Store::new(ReplicaId::new(name(at), incarnation), 7), Waiting::default());
     let mut position = log.begin();
     while position < log.end() {
         let entry = log.read(position).unwrap();
@@ -80,9 +80,9 @@ impl Cluster {
     /// Starts a site again from its log, without links. Only the founder's log is complete.
     fn restart(&mut self, at: usize, lead: i64) {
         self.unlink(at);
-        let (life, wall) = (self.now, (BEGIN + self.now).saturating_add_signed(lead));
+        let (incarnation, wall) = (self.now, (BEGIN + self.now).saturating_add_signed(lead));
         let host = &mut self.hosts[at];
-        (host.site, host.lead) = (open(at, life, host.format, wall, &mut host.log), lead);
+        (host.site, host.lead) = (open(at, incarnation, host.format, wall, &mut host.log), lead);
         self.read(at);
     }
 

@@ -133,7 +133,8 @@ impl Site {
         let (version, mut has_progress) = (self.store.version(), false);
         for peer in self.peers.values_mut() {
             let Some(mut refused) = peer.rejoin.refused.take() else { continue };
-            let lacked = refused.target.iter().map(|(life, last)| last.saturating_sub(version.of(life)));
+            let lacked =
+                refused.target.iter().map(|(incarnation, last)| last.saturating_sub(version.of(incarnation)));
             let lacked = lacked.fold(0, u64::saturating_add);
             has_progress |= lacked < std::mem::replace(&mut refused.lacked, lacked);
             refused.ours.take_if(|ours| peer.reported().includes(ours));
@@ -159,7 +160,9 @@ impl Site {
     /// Returns true if a peer's log or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
     fn can_help(&self, peer: &Peer, version: &VersionVector) -> bool {
         let mut changes = self.peers.values().filter_map(Peer::refused).flat_map(|one| one.target.iter());
-        let has_more = |(life, last): (_, u64)| last.min(peer.reported().of(life)) > version.of(life);
+        let has_more = |(incarnation, last): (_, u64)| {
+            last.min(peer.reported().of(incarnation)) > version.of(incarnation)
+        };
         peer.is_linked() && !peer.is_diverged() && (peer.arrived == 0 || changes.any(has_more))
     }
 

@@ -42,7 +42,7 @@ pub struct Lost {
 /// Writes what is valid in a damaged folder into an empty one, and calls `progress` with the name of each file.
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without them: it writes
-/// as this new life, and founds a new cluster.
+/// as this new incarnation, and founds a new cluster.
 ///
 /// # Errors
 /// [`OpenError`] if a file cannot be read or written.

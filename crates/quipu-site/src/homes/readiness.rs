@@ -37,7 +37,7 @@ pub(crate) struct Readiness {
     is_marked: bool,
     /// The time of the first tick.
     begun: Option<u64>,
-    /// The life of each site that has reported, and the changes that this site must get from it.
+    /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
     /// Whether the site was loading, and its journal open, at the latest check.
     checked: (bool, bool),
@@ -126,14 +126,14 @@ impl Site {
     }
 
     /// Notes the version in a site's report.
-    pub(crate) fn note_report(&mut self, name: NodeName, life: ReplicaId, version: &VersionVector) {
+    pub(crate) fn note_report(&mut self, name: NodeName, incarnation: ReplicaId, version: &VersionVector) {
         let me = self.name();
         let missing = || version.iter().filter(|change| !self.store.knows_change(*change));
-        let has_lost = missing().any(|(life, _)| life.node == me);
-        let is_first = self.readiness.awaited.get(&name).is_none_or(|(known, _)| *known != life);
+        let has_lost = missing().any(|(incarnation, _)| incarnation.node == me);
+        let is_first = self.readiness.awaited.get(&name).is_none_or(|(known, _)| *known != incarnation);
         // The target stays, or a site that keeps writing would always be ahead.
         if is_first || has_lost && !self.has_lost_to(name) {
-            self.readiness.awaited.insert(name, (life, missing().collect()));
+            self.readiness.awaited.insert(name, (incarnation, missing().collect()));
         }
         if has_lost {
             self.readiness.is_ready = false;
@@ -187,9 +187,9 @@ impl Site {
     fn await_linked(&mut self, forced: Forced) {
         self.readiness.is_ready = false;
         self.readiness.is_forced |= forced == Forced::Here;
-        for (name, (life, awaited)) in &mut self.readiness.awaited {
+        for (name, (incarnation, awaited)) in &mut self.readiness.awaited {
             if let Some(peer) = self.peers.get(name).filter(|peer| peer.is_linked()) {
-                *awaited = peer.reported().iter().filter(|(author, _)| author != life).collect();
+                *awaited = peer.reported().iter().filter(|(author, _)| author != incarnation).collect();
             }
         }
     }

@@ -11,8 +11,8 @@ use crate::{HomeState, Input, MemoryLog, Message, Now, Opened, Settings, Site, W
 /// A site, its log and its clock.
 struct Running(Site, MemoryLog, u64);
 
-fn store(name: &str, life: u64, frames: &[Frame]) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(name), life), 7);
+fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
+    let mut store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), 7);
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
     }
@@ -66,14 +66,19 @@ impl Running {
     }
 
     /// Links a site, unless it is linked, and receives its report.
-    fn hear(&mut self, life: ReplicaId, version: &VersionVector) {
+    fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector) {
         let mut hello = self.0.hello(0, Vec::new());
-        (hello.site, hello.life) = (life.node.to_string(), life);
+        (hello.site, hello.incarnation) = (incarnation.node.to_string(), incarnation);
         self.0.link(&hello).unwrap();
         let version = wire::encode(version);
-        let report =
-            Message::Report { life, version: Bytes::new(&version), time: self.2, sent: self.2, arrived: 0 };
-        self.step(Input::Received(life.node, &report.encode()));
+        let report = Message::Report {
+            incarnation,
+            version: Bytes::new(&version),
+            time: self.2,
+            sent: self.2,
+            arrived: 0,
+        };
+        self.step(Input::Received(incarnation.node, &report.encode()));
     }
 
     fn hear_of(&mut self, other: &Store) {

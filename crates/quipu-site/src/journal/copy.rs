@@ -26,8 +26,8 @@ pub(super) struct Saving {
     position: u64,
     sum: Option<u32>,
     version: VersionVector,
-    /// The life of the store, and how often it had been flushed. If one changes, the copy begins again.
-    life: ReplicaId,
+    /// The incarnation of the store, and how often it had been flushed. If one changes, the copy begins again.
+    incarnation: ReplicaId,
     flushes: u64,
     /// The next step.
     step: Step,
@@ -161,12 +161,12 @@ impl Site {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
-        let life = ReplicaId::new(self.name(), self.rng.u64(..));
+        let incarnation = ReplicaId::new(self.name(), self.rng.u64(..));
         let seed = self.rng.u64(..);
         let Some(journal) = &mut self.journal else { return Ok(()) };
         match Message::decode(part.ok_or(DAMAGED)?).ok_or(DAMAGED)? {
             Message::CopyHead(head) => {
-                let store = Store::restore(life, seed, head).map_err(|error| error.to_string())?;
+                let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
                 journal.loading = Some(Box::new(store));
             }
             Message::CopyPiece(piece) => {
@@ -224,10 +224,10 @@ impl Site {
 
     fn begin_copy(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
-        let (version, life, flushes) = (self.store.version(), self.store.id(), self.store.flushes());
+        let (version, incarnation, flushes) = (self.store.version(), self.store.id(), self.store.flushes());
         self.with_journal(|journal| {
             let ((position, sum), step) = (journal.read, Step::Title);
-            journal.saving = Some(Saving { position, sum, version, life, flushes, step, size: 0 });
+            journal.saving = Some(Saving { position, sum, version, incarnation, flushes, step, size: 0 });
         });
         out.push(Effect::Journal(Ask::Save(CopyStep::Begin)));
     }
@@ -241,7 +241,7 @@ impl Site {
         if saving.step == Step::Ends {
             return journal.end_copy(now, out);
         }
-        if (saving.life, saving.flushes) != (self.store.id(), self.store.flushes()) {
+        if (saving.incarnation, saving.flushes) != (self.store.id(), self.store.flushes()) {
             return self.begin_copy(log, now, out);
         }
         let (part, next) = match saving.step {

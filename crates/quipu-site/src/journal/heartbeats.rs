@@ -1,4 +1,4 @@
-//! Signs of life in the journal, which tell what a member without a link can know.
+//! Signs of incarnation in the journal, which tell what a member without a link can know.
 //!
 //! Such a member could still read the journal, and extend a TTL. So a site that lacks a link to any member appends a message
 //! at least every two seconds. A member that has neither a link nor recent messages receives nothing.

@@ -14,7 +14,8 @@ fn the_log_is_kept_until_all_that_a_site_had_is_here() {
     let frames: Vec<_> = tokyo.store.take_frames().collect();
     let version = wire::encode(&paris.store.version().joined(&tokyo.store.version()));
     let version = Bytes::new(&version);
-    let report = Message::Report { life: hello.life, version, time: 1, sent: 1, arrived: 0 }.encode();
+    let report =
+        Message::Report { incarnation: hello.incarnation, version, time: 1, sent: 1, arrived: 0 }.encode();
     paris.step(Input::Received("tokyo".into(), &report), &mut log, Now::default(), &mut Vec::new());
     let needed = |paris: &mut Site| {
         let peer = paris.peers.get_mut(&NodeName::new("tokyo")).unwrap();

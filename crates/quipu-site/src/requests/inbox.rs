@@ -17,8 +17,8 @@ const CANCELS_WITH_KEY: u8 = 6;
 /// The requests of one site that have not run yet, and the results that it has not confirmed.
 #[derive(Default)]
 pub(super) struct Inbox {
-    /// The life that has asked.
-    life: Option<ReplicaId>,
+    /// The incarnation that has asked.
+    incarnation: Option<ReplicaId>,
     /// The requests by serial number.
     requests: BTreeMap<u64, Received>,
     /// Their serial numbers in the order of arrival. Later ones need at least the same version.
@@ -38,7 +38,7 @@ struct Received {
     version: Arc<VersionVector>,
     /// The position before which it had this site's log.
     known: u64,
-    /// The life has the results of all its requests before this serial number.
+    /// The incarnation has the results of all its requests before this serial number.
     before: u64,
     task: Task,
 }
@@ -65,26 +65,32 @@ impl Inbox {
         let serial = self.order.pop_front_if(can_run)?;
         let request = self.requests.remove(&serial)?;
         self.bytes -= request.task.size();
-        Some(((self.life?, serial), request))
+        Some(((self.incarnation?, serial), request))
     }
 }
 
 impl Site {
-    /// Receives requests of the life as which a linked site writes now.
+    /// Receives requests of the incarnation as which a linked site writes now.
     pub(crate) fn receive_requests(
         &mut self,
-        life: ReplicaId,
+        incarnation: ReplicaId,
         version: &VersionVector,
         before: u64,
         requests: Vec<(u64, Task)>,
     ) {
-        if self.requests.inboxes.get(&life.node).is_some_and(|inbox| inbox.life != Some(life)) {
-            self.forget_received(life.node);
+        if self
+            .requests
+            .inboxes
+            .get(&incarnation.node)
+            .is_some_and(|inbox| inbox.incarnation != Some(incarnation))
+        {
+            self.forget_received(incarnation.node);
         }
-        let (version, known) = (Arc::new(version.clone()), self.peer(life.node).map_or(0, Peer::known));
+        let (version, known) =
+            (Arc::new(version.clone()), self.peer(incarnation.node).map_or(0, Peer::known));
         let max = self.requests.limits.open;
-        let inbox = self.requests.inboxes.entry(life.node).or_default();
-        inbox.life = Some(life);
+        let inbox = self.requests.inboxes.entry(incarnation.node).or_default();
+        inbox.incarnation = Some(incarnation);
         for (serial, task) in requests {
             // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
             if inbox.bytes < max || task.commands.is_empty() {
@@ -175,15 +181,15 @@ impl Site {
     }
 
     /// Makes the task of a waiting client a received request again. It runs once its site is no longer congested.
-    pub(crate) fn postpone(&mut self, (life, serial): (ReplicaId, u64), before: u64, task: Task) {
+    pub(crate) fn postpone(&mut self, (incarnation, serial): (ReplicaId, u64), before: u64, task: Task) {
         let request = Received { version: Arc::default(), known: 0, before, task };
-        self.requests.inboxes.entry(life.node).or_default().add(serial, request);
+        self.requests.inboxes.entry(incarnation.node).or_default().add(serial, request);
     }
 
     /// Adds the result of another site's request.
-    pub(crate) fn answer(&mut self, (life, serial): (ReplicaId, u64), before: u64, reply: &[u8]) {
-        self.store.answer(life, serial, before, reply);
-        let inbox = self.requests.inboxes.entry(life.node).or_default();
+    pub(crate) fn answer(&mut self, (incarnation, serial): (ReplicaId, u64), before: u64, reply: &[u8]) {
+        self.store.answer(incarnation, serial, before, reply);
+        let inbox = self.requests.inboxes.entry(incarnation.node).or_default();
         let bytes = reply.len() + size_of::<(ReplicaId, u64, u64)>();
         inbox.uncommitted += bytes;
         inbox.unconfirmed += bytes;

@@ -1,6 +1,6 @@
 //! Requests that a stop could not drain, because their home was unreachable.
 //!
-//! The host saves them, and the next life puts back what the home has taken for their clients. It looks only at frames that arrive
+//! The host saves them, and the next incarnation puts back what the home has taken for their clients. It looks only at frames that arrive
 //! after its start, so a list that is read twice puts nothing back twice.
 
 use std::collections::BTreeMap;
@@ -12,10 +12,10 @@ use crate::Site;
 use crate::log::Log;
 use crate::tasks::Task;
 
-/// The requests of earlier lives whose results may still arrive.
+/// The requests of earlier incarnations whose results may still arrive.
 #[derive(Default)]
 pub(super) struct Orphans {
-    /// The tasks by home, and by life and serial number.
+    /// The tasks by home, and by incarnation and serial number.
     requests: BTreeMap<String, BTreeMap<(ReplicaId, u64), Task>>,
     /// The position in the log up to which results were looked for.
     position: u64,

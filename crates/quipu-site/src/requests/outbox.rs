@@ -37,8 +37,8 @@ pub(super) struct Outbox {
     /// The sent ones by the time at which they are sent again, divided as in [`MAX_REPEATS`].
     repeats: [BTreeSet<(u64, u64)>; 2],
     next_repeat: u64,
-    /// The life that has last sent requests to this home.
-    life: Option<ReplicaId>,
+    /// The incarnation that has last sent requests to this home.
+    incarnation: Option<ReplicaId>,
 }
 
 impl Outbox {
@@ -92,14 +92,14 @@ impl Site {
     /// Sends the requests that a site has to receive now.
     pub(crate) fn send_requests(&mut self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
         self.follow_homes();
-        let life = self.store.id();
+        let incarnation = self.store.id();
         let Some(outbox) = self.requests.outboxes.get_mut(&name) else { return };
         outbox.repeat_some(now.steady);
-        // A message of a new life, even an empty one, makes the home forget the clients of the earlier one.
-        if outbox.unsent.is_empty() && outbox.life.is_none_or(|earlier| earlier == life) {
+        // A message of a new incarnation, even an empty one, makes the home forget the clients of the earlier one.
+        if outbox.unsent.is_empty() && outbox.incarnation.is_none_or(|earlier| earlier == incarnation) {
             return;
         }
-        outbox.life = Some(life);
+        outbox.incarnation = Some(incarnation);
         let (mut requests, mut size) = (Vec::new(), 0);
         while size < MAX_BATCH
             && let Some((serial, task)) = self.next_request(name, now)
@@ -110,7 +110,7 @@ impl Site {
         let needs_all = requests.iter().any(|(_, task)| task.watches_by_version());
         let version = wire::encode(&if needs_all { self.store.version() } else { self.store.frontier() });
         let (version, before) = (Bytes::new(&version), self.requests.before());
-        out.push(Effect::Send(name, Message::Requests { life, version, before, requests }.encode()));
+        out.push(Effect::Send(name, Message::Requests { incarnation, version, before, requests }.encode()));
     }
 
     /// Returns the serial number and the task of the next request for a home, and counts it as sent.

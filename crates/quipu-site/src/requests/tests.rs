@@ -85,8 +85,8 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     for number in 1..3 {
         assert_eq!(paris.ask(task.clone(), now), Ok(number));
         paris.send_requests("tokyo".into(), now, &mut Vec::new());
-        let (life, version) = (paris.store.id(), paris.store.frontier());
-        tokyo.receive_requests(life, &version, 1, vec![(number, task.clone())]);
+        let (incarnation, version) = (paris.store.id(), paris.store.frontier());
+        tokyo.receive_requests(incarnation, &version, 1, vec![(number, task.clone())]);
     }
     // The client of the second request leaves.
     paris.abandon(2);

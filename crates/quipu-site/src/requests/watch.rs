@@ -151,12 +151,12 @@ impl Site {
             && let Some(Entry { frame, next, .. }) = log.read(position)
         {
             (position, size) = (next, size + frame.bytes.len());
-            let number = checked.of(frame.life);
+            let number = checked.of(frame.incarnation);
             if size > MAX_UNSEEN || frame.last > number && Store::affects(&frame.bytes, names) {
                 return Some(true);
             }
             if let Some(last) = NonZeroU64::new(frame.last).filter(|_| frame.first <= number + 1) {
-                checked.join(&VersionVector::up_to(Dot::new(frame.life, last)));
+                checked.join(&VersionVector::up_to(Dot::new(frame.incarnation, last)));
             }
         }
         checked.includes(&self.store.version()).then_some(false)

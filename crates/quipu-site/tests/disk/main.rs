@@ -52,9 +52,9 @@ fn count(store: &mut Store) -> i64 {
 }
 
 impl Process {
-    fn start(disk: &Disk, life: u64) -> Result<Self, String> {
-        let me = ReplicaId::new(NodeName::new("paris"), life);
-        let opened = open(disk, me, life).map_err(|error| error.to_string())?;
+    fn start(disk: &Disk, incarnation: u64) -> Result<Self, String> {
+        let me = ReplicaId::new(NodeName::new("paris"), incarnation);
+        let opened = open(disk, me, incarnation).map_err(|error| error.to_string())?;
         if !opened.content.waiting.is_empty() {
             return Err("a frame is missing in the middle of the log".to_owned());
         }
@@ -106,8 +106,8 @@ impl Process {
 fn run(seed: u64) -> Result<usize, String> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let disk = Disk::new(rng.u64(..));
-    let (mut counts, mut life) = (Counts::default(), 1);
-    let mut process = Process::start(&disk, life)?;
+    let (mut counts, mut incarnation) = (Counts::default(), 1);
+    let mut process = Process::start(&disk, incarnation)?;
     // The highest counts that were confirmed: a kill must keep the first, and a power cut the second.
     let (mut written, mut synced, mut most) = (0, 0, 0);
     let mut position = 0;
@@ -136,8 +136,8 @@ fn run(seed: u64) -> Result<usize, String> {
                 let made = count(&mut process.store);
                 // Until a process has begun its file, a power cut can bring back what the previous one wrote.
                 most = if process.has_file { made } else { made.max(most) };
-                life += 1;
-                process = Process::start(&disk, life)?;
+                incarnation += 1;
+                process = Process::start(&disk, incarnation)?;
                 let (found, least) = (count(&mut process.store), if has_power { written } else { synced });
                 if !(least..=most).contains(&found) {
                     return Err(format!("{found} are there, {least} were confirmed, and {most} made"));

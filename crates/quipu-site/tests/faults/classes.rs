@@ -451,8 +451,8 @@ impl World {
         let name = self.places[site].name.clone();
         self.places[twin].name = name;
         self.start(twin);
-        let life = self.site(twin).store.id();
-        self.copies.insert(life);
+        let incarnation = self.site(twin).store.id();
+        self.copies.insert(incarnation);
         (0..3).for_each(|_| self.use_site(twin));
         self.crash(twin);
         self.places[twin].name = format!("s{twin}");

@@ -101,8 +101,8 @@ impl World {
         // A removal or deadline that finds nothing changes nothing.
         let finds = reply != Reply::Integer(0);
         if finds && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
-            let life = self.site(site).store.id();
-            if let Some(removal) = self.history.early_removal(&name, &seen, life) {
+            let incarnation = self.site(site).store.id();
+            if let Some(removal) = self.history.early_removal(&name, &seen, incarnation) {
                 let problem = format!("s{site} extends {name} in spite of {removal:?}");
                 self.problem.get_or_insert(problem);
             }
@@ -289,10 +289,10 @@ impl World {
     /// Records that a write to a key with an old deadline first removes what is there.
     fn refresh(&mut self, site: usize, key: &str, change: &Change) {
         let store = &self.site(site).store;
-        let (version, life, now) = (store.version(), store.id(), store.now());
+        let (version, incarnation, now) = (store.version(), store.id(), store.now());
         if key.starts_with('e')
             && matches!(change, Change::Step(..) | Change::Write(..))
-            && self.history.is_stale(key, &version, life, now)
+            && self.history.is_stale(key, &version, incarnation, now)
         {
             self.note(site, key.to_owned(), Change::Clear(None), version);
         }
@@ -300,15 +300,15 @@ impl World {
 
     pub(crate) fn note(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
         let store = &self.site(site).store;
-        let (life, time) = (store.id(), store.now());
-        self.history.0.push(Operation { key, change, life, frame: None, seen, time, is_safe: false });
+        let (incarnation, time) = (store.id(), store.now());
+        self.history.0.push(Operation { key, change, incarnation, frame: None, seen, time, is_safe: false });
     }
 
-    /// Records that a life removes its deadlines of keys whose content others have removed.
+    /// Records that an incarnation removes its deadlines of keys whose content others have removed.
     pub(crate) fn note_left_deadlines(&mut self, site: usize, version: &VersionVector) {
-        let life = self.site(site).store.id();
+        let incarnation = self.site(site).store.id();
         for key in ["e0", "e1"] {
-            if self.history.is_given_up(key, version, life) {
+            if self.history.is_given_up(key, version, incarnation) {
                 self.note(site, key.to_owned(), Change::Clear(None), version.clone());
             }
         }
@@ -318,14 +318,18 @@ impl World {
     pub(crate) fn note_frame(&mut self, frame: &Frame) {
         let keeps_all = !self.class.power && self.class.event != Event::Diskless;
         let is_safe = keeps_all || self.misdeed == Some(Misdeed::AcknowledgesEarly);
-        let open = self.history.0.iter_mut().filter(|one| one.life == frame.life && one.frame.is_none());
+        let open = self
+            .history
+            .0
+            .iter_mut()
+            .filter(|one| one.incarnation == frame.incarnation && one.frame.is_none());
         open.for_each(|one| (one.frame, one.is_safe) = (Some(frame.last), is_safe));
     }
 
     /// Commits what a site has changed without its clients, and records the removal of expired keys. A client of another
     /// member must not have prolonged one of them.
     pub(crate) fn commit_expired(&mut self, site: usize) {
-        let (version, life) = (self.site(site).store.version(), self.site(site).store.id());
+        let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
         for frame in self.commit_frames(site) {
             for key in frame.removed_keys().iter().map(|key| String::from_utf8_lossy(key)) {
                 let members = self.site(site).members();
@@ -333,9 +337,11 @@ impl World {
                 let clocks = self.running().into_iter().map(|other| self.site(other).store.now());
                 let hidden = clocks.min().unwrap_or(0);
                 let is_member = |one: &&Operation| {
-                    !self.copies.contains(&one.life) && members.contains_key(one.life.node.as_str())
+                    !self.copies.contains(&one.incarnation)
+                        && members.contains_key(one.incarnation.node.as_str())
                 };
-                let longer = self.history.longer_deadline(&key, &version, life, hidden).filter(is_member);
+                let longer =
+                    self.history.longer_deadline(&key, &version, incarnation, hidden).filter(is_member);
                 if let Some(longer) = longer {
                     let problem = format!("s{site} removes {key} in spite of {longer:?}");
                     self.problem.get_or_insert(problem);
@@ -353,10 +359,11 @@ impl World {
         }
         for site in self.running() {
             let version = self.site(site).store.version();
-            let is_known =
-                |life, number: Option<u64>| number.is_some_and(|number| version.of(life) >= number);
+            let is_known = |incarnation, number: Option<u64>| {
+                number.is_some_and(|number| version.of(incarnation) >= number)
+            };
             if let Some(lost) =
-                self.history.0.iter().find(|one| one.is_safe && !is_known(one.life, one.frame))
+                self.history.0.iter().find(|one| one.is_safe && !is_known(one.incarnation, one.frame))
             {
                 return Err(format!("s{site} lacks {lost:?}"));
             }
@@ -386,11 +393,11 @@ impl World {
 
     /// Checks that a site shows what follows from the operations that it knows.
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
-        let (version, life) = (self.site(site).store.version(), self.site(site).store.id());
+        let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
         // The other checks know the keys with deadlines.
         let keys = self.history.0.iter().map(|one| &one.key).filter(|key| !key.starts_with('x'));
         let keys: BTreeSet<String> = keys.cloned().collect();
-        keys.iter().try_for_each(|key| self.check_key(site, key, &version, life))
+        keys.iter().try_for_each(|key| self.check_key(site, key, &version, incarnation))
     }
 
     fn check_key(
@@ -398,7 +405,7 @@ impl World {
         site: usize,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
     ) -> Result<(), String> {
         if self.site(site).store.missing().iter().any(|(missing, _)| missing == key.as_bytes()) {
             // The site does not show the value that it has asked for.
@@ -422,7 +429,7 @@ impl World {
                 Ok(())
             };
         }
-        let (content, deadline) = self.history.content(key, version, life);
+        let (content, deadline) = self.history.content(key, version, incarnation);
         let is_hidden = deadline <= self.site(site).store.now();
         let wanted = if is_hidden { "-".to_owned() } else { content };
         let shown = self.shown(site, key);
@@ -434,7 +441,7 @@ impl World {
         };
         if is_right && key.starts_with('q') {
             let shown = self.list(site, key);
-            self.history.check_order(key, version, life, &shown)
+            self.history.check_order(key, version, incarnation, &shown)
         } else if is_right {
             Ok(())
         } else {

@@ -16,8 +16,8 @@ pub(crate) struct Folder {
     pub(crate) log: FolderLog,
     keeper: Keeper<Disk>,
     copied: u64,
-    /// The latest life, for a world that uses it again.
-    life: Option<ReplicaId>,
+    /// The latest incarnation, for a world that uses it again.
+    incarnation: Option<ReplicaId>,
 }
 
 /// A log whose frames are also kept in memory.
@@ -43,30 +43,31 @@ impl Default for Folder {
 impl Folder {
     fn new(disk: Disk) -> Self {
         let log = FolderLog { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
-        Self { keeper: Keeper::new(disk.clone(), None), disk, log, copied: 0, life: None }
+        Self { keeper: Keeper::new(disk.clone(), None), disk, log, copied: 0, incarnation: None }
     }
 
     /// Returns a copy of the folder, which nobody uses.
     pub(crate) fn copy(&self) -> Self {
-        Self { life: self.life, ..Self::new(self.disk.copy()) }
+        Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
     }
 
-    /// Reads the folder. `reuses` makes the site write under the same life as before, and `mends` accepts records with a
+    /// Reads the folder. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a
     /// wrong checksum.
     pub(crate) fn open(
         &mut self,
         name: &str,
-        life: u64,
+        incarnation: u64,
         (reuses, mends): (bool, bool),
     ) -> Result<Opened, OpenError> {
         if mends {
             self.disk.change_logs(|bytes| *bytes = unchecked(bytes));
         }
-        let new = ReplicaId::new(NodeName::new(name), life);
-        let me = self.life.filter(|_| reuses).unwrap_or(new);
-        self.life = Some(me);
-        let mut found = open(&self.disk, me, life)?;
-        let numbers = std::iter::repeat_with(|| identify(&self.disk, life, false)).find_map(Result::ok);
+        let new = ReplicaId::new(NodeName::new(name), incarnation);
+        let me = self.incarnation.filter(|_| reuses).unwrap_or(new);
+        self.incarnation = Some(me);
+        let mut found = open(&self.disk, me, incarnation)?;
+        let numbers =
+            std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
         found.content.store.set_folders(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.copy);
         self.copied = found.content.copied;
@@ -117,9 +118,13 @@ impl Folder {
         self.log.frames[number..].iter().map(|kept| kept.frame.clone()).collect()
     }
 
-    /// Returns the number of a life's last change before a position of the log.
-    pub(crate) fn last_before(&self, position: u64, life: ReplicaId) -> u64 {
-        let frames = self.log.frames.iter().filter(|kept| kept.next <= position && kept.frame.life == life);
+    /// Returns the number of an incarnation's last change before a position of the log.
+    pub(crate) fn last_before(&self, position: u64, incarnation: ReplicaId) -> u64 {
+        let frames = self
+            .log
+            .frames
+            .iter()
+            .filter(|kept| kept.next <= position && kept.frame.incarnation == incarnation);
         frames.map(|kept| kept.frame.last).max().unwrap_or(0)
     }
 

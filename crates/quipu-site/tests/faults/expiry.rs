@@ -98,18 +98,22 @@ impl World {
             let is_ahead =
                 |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until > slowest);
             let is_everywhere = |one: &Operation| {
-                one.frame.is_some_and(|last| versions.iter().all(|(version, _)| version.of(one.life) >= last))
+                one.frame.is_some_and(|last| {
+                    versions.iter().all(|(version, _)| version.of(one.incarnation) >= last)
+                })
             };
-            let alive = versions.iter().flat_map(|(version, life)| self.history.alive(&name, version, *life));
+            let alive = versions
+                .iter()
+                .flat_map(|(version, incarnation)| self.history.alive(&name, version, *incarnation));
             // A site that does not know a deadline yet can learn it before a later and shorter one.
             let on_the_way = self.history.0.iter().filter(|one| one.key == name && !is_everywhere(one));
             if alive.map(|(_, one)| one).chain(on_the_way).any(is_ahead) {
                 continue;
             }
             let all_values = self.history.0.iter().filter(|one| one.key == name && one.value().is_some());
-            // A counter has one sum for each life: a step that is on its way can prolong the earlier ones.
+            // A counter has one sum for each incarnation: a step that is on its way can prolong the earlier ones.
             let is_continued = |one: &Operation| {
-                let later = |by: &Operation| by.life == one.life && by.value() > one.value();
+                let later = |by: &Operation| by.incarnation == one.incarnation && by.value() > one.value();
                 key >= 2 && all_values.clone().any(|by| later(by) && !is_everywhere(by))
             };
             let known = all_values.clone().filter(|one| is_everywhere(one) && !is_continued(one));

@@ -59,7 +59,7 @@ pub(crate) struct Operation {
     pub(crate) key: String,
     pub(crate) change: Change,
     /// The id that the site wrote as.
-    pub(crate) life: ReplicaId,
+    pub(crate) incarnation: ReplicaId,
     /// The last number of the frame with the change, or `None` until the frame has ended.
     pub(crate) frame: Option<u64>,
     /// Everything that had arrived before, except the current frame.
@@ -75,17 +75,17 @@ pub(crate) struct Operation {
 pub(crate) struct History(pub(crate) Vec<Operation>);
 
 impl History {
-    /// Returns the operations on a key that a site knows. `life` is the site's id; it also knows its changes that are in no
+    /// Returns the operations on a key that a site knows. `incarnation` is the site's id; it also knows its changes that are in no
     /// frame yet.
     pub(crate) fn known(
         &self,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
         let is_known = |one: &&(usize, &Operation)| match one.1.frame {
-            Some(number) => version.of(one.1.life) >= number,
-            None => one.1.life == life,
+            Some(number) => version.of(one.1.incarnation) >= number,
+            None => one.1.incarnation == incarnation,
         };
         let there = self.0.iter().enumerate().filter(|(_, one)| one.key == key);
         there.filter(|one| is_known(&one)).collect()
@@ -96,9 +96,9 @@ impl History {
         &self,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
     ) -> Vec<(usize, &Operation)> {
-        let known = self.known(key, version, life);
+        let known = self.known(key, version, incarnation);
         let removed = |(at, one): (usize, &Operation)| {
             known.iter().any(|(by, other)| other.change.covers(&one.change) && saw((*by, other), (at, one)))
         };
@@ -106,8 +106,14 @@ impl History {
     }
 
     /// Returns the content of a key as text, and the time from which it is hidden.
-    pub(crate) fn content(&self, key: &str, version: &VersionVector, life: ReplicaId) -> (String, u64) {
-        let alive: Vec<&Operation> = self.alive(key, version, life).into_iter().map(|(_, one)| one).collect();
+    pub(crate) fn content(
+        &self,
+        key: &str,
+        version: &VersionVector,
+        incarnation: ReplicaId,
+    ) -> (String, u64) {
+        let alive: Vec<&Operation> =
+            self.alive(key, version, incarnation).into_iter().map(|(_, one)| one).collect();
         let deadline = alive.iter().filter_map(|one| match one.change {
             Change::Expire(deadline) => Some(deadline),
             _ => None,
@@ -117,7 +123,7 @@ impl History {
             "h" => (0..3).map(|field| value(&alive, Some(field))).collect::<Vec<_>>().join(" "),
             "z" => (0..3).map(|member| score(&alive, member)).collect::<Vec<_>>().join(" "),
             "q" => format!("{:?}", elements(&alive)),
-            "o" => self.once(key, version, life),
+            "o" => self.once(key, version, incarnation),
             "s" | "b" => {
                 let members = alive.iter().filter_map(|one| match one.change {
                     Change::Add(member) => Some(member),
@@ -127,7 +133,7 @@ impl History {
             }
             "l" => {
                 let texts = alive.iter().filter_map(|one| match &one.change {
-                    Change::Text(text) => Some((one.time, one.life, text)),
+                    Change::Text(text) => Some((one.time, one.incarnation, text)),
                     _ => None,
                 });
                 texts.max().map_or_else(|| "-".to_owned(), |(_, _, text)| text.clone())
@@ -151,7 +157,7 @@ impl History {
         &self,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
         shown: &[usize],
     ) -> Result<(), String> {
         let index = |one: &Operation| match one.change {
@@ -160,7 +166,7 @@ impl History {
             }
             _ => None,
         };
-        let alive = self.alive(key, version, life);
+        let alive = self.alive(key, version, incarnation);
         for one in &alive {
             let Some((at, Some(end))) = index(one.1) else { continue };
             for other in alive.iter().filter(|other| saw(*one, **other)) {
@@ -182,15 +188,15 @@ impl History {
         &self,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
         until: u64,
     ) -> Option<&Operation> {
-        let here = self.alive(key, version, life);
+        let here = self.alive(key, version, incarnation);
         let mut longer = self.0.iter().enumerate().filter(|(_, one)| {
             one.key == key
                 && one.is_safe
                 && matches!(one.change, Change::Expire(deadline) if deadline > until)
-                && one.frame.is_some_and(|number| version.of(one.life) < number)
+                && one.frame.is_some_and(|number| version.of(one.incarnation) < number)
         });
         // A write at the other site may have ended the old deadline there. The longer one is then for that write.
         let extends = |longer: &(usize, &Operation)| {
@@ -212,14 +218,14 @@ impl History {
         &self,
         key: &str,
         version: &VersionVector,
-        life: ReplicaId,
+        incarnation: ReplicaId,
     ) -> Option<&Operation> {
-        let here = self.alive(key, version, life);
+        let here = self.alive(key, version, incarnation);
         let (_, removal) = self.0.iter().enumerate().find(|removal| {
             let (_, one) = *removal;
             one.key == key
                 && one.change == Change::Expired
-                && one.frame.is_some_and(|number| version.of(one.life) < number)
+                && one.frame.is_some_and(|number| version.of(one.incarnation) < number)
                 && here.iter().any(|one| one.1.is_content() && saw(*removal, *one))
         })?;
         Some(removal)
@@ -227,18 +233,24 @@ impl History {
 
     /// Returns true if others have removed the key's content and only deadlines are left, one of them set under this id.
     /// The site then removes them.
-    pub(crate) fn is_given_up(&self, key: &str, version: &VersionVector, life: ReplicaId) -> bool {
-        let is_own = |one: &Operation| one.life == life && one.key == key && one.is_deadline();
+    pub(crate) fn is_given_up(&self, key: &str, version: &VersionVector, incarnation: ReplicaId) -> bool {
+        let is_own = |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_deadline();
         if !self.0.iter().any(is_own) {
             return false;
         }
-        let alive = self.alive(key, version, life);
+        let alive = self.alive(key, version, incarnation);
         alive.iter().any(|(_, one)| is_own(one)) && !alive.iter().any(|(_, one)| one.is_content())
     }
 
     /// Returns true if the next write to the key first removes what is there: it has expired, or has only a deadline.
-    pub(crate) fn is_stale(&self, key: &str, version: &VersionVector, life: ReplicaId, now: u64) -> bool {
-        let (content, deadline) = self.content(key, version, life);
+    pub(crate) fn is_stale(
+        &self,
+        key: &str,
+        version: &VersionVector,
+        incarnation: ReplicaId,
+        now: u64,
+    ) -> bool {
+        let (content, deadline) = self.content(key, version, incarnation);
         deadline <= now || deadline != NEVER && content == "-"
     }
 }
@@ -261,7 +273,7 @@ impl Operation {
 /// Returns the string or field: the latest written value, and all steps.
 pub(crate) fn value(alive: &[&Operation], field: Option<u8>) -> String {
     let written = alive.iter().filter_map(|one| match one.change {
-        Change::Write(at, value) if at == field => Some((one.time, one.life, value)),
+        Change::Write(at, value) if at == field => Some((one.time, one.incarnation, value)),
         _ => None,
     });
     let steps = alive.iter().filter_map(|one| match one.change {
@@ -311,8 +323,8 @@ fn score(alive: &[&Operation], member: u8) -> String {
 /// Returns true if the author of one operation had seen the other.
 pub(crate) fn saw((by, one): (usize, &Operation), (at, other): (usize, &Operation)) -> bool {
     match other.frame {
-        _ if one.life == other.life => at < by,
-        Some(number) => one.seen.of(other.life) >= number,
+        _ if one.incarnation == other.incarnation => at < by,
+        Some(number) => one.seen.of(other.incarnation) >= number,
         None => false,
     }
 }

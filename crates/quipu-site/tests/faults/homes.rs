@@ -212,8 +212,8 @@ impl World {
 
     /// A client that waits at a site closes its connection.
     fn leave(&mut self, site: usize) {
-        let life = self.site(site).store.id();
-        let mut calls = self.handed.waiting.range_mut((life, 0)..=(life, u64::MAX));
+        let incarnation = self.site(site).store.id();
+        let mut calls = self.handed.waiting.range_mut((incarnation, 0)..=(incarnation, u64::MAX));
         if let Some(((_, number), call)) = calls.find(|(_, call)| !call.has_left) {
             let number = *number;
             if call.waits() && self.rng.bool() {
@@ -278,9 +278,9 @@ impl World {
         match self.site(at).wait(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
-                let life = self.site(at).store.id();
+                let incarnation = self.site(at).store.id();
                 self.tell(|| format!("s{at} waits: {} ({number})", call.line));
-                self.handed.waiting.insert((life, number), call);
+                self.handed.waiting.insert((incarnation, number), call);
             }
         }
     }
@@ -288,8 +288,8 @@ impl World {
     /// Ends the time of all clients that wait for elements.
     fn end_waiting(&mut self) {
         let calls = self.handed.waiting.iter().filter(|(_, call)| call.waits() && !call.has_left);
-        for (life, number) in calls.map(|(asked, _)| *asked).collect::<Vec<_>>() {
-            if let Some(at) = self.running().into_iter().find(|at| self.site(*at).store.id() == life) {
+        for (incarnation, number) in calls.map(|(asked, _)| *asked).collect::<Vec<_>>() {
+            if let Some(at) = self.running().into_iter().find(|at| self.site(*at).store.id() == incarnation) {
                 self.end_time(at, number);
             }
         }
@@ -297,23 +297,24 @@ impl World {
 
     /// Ends the time of a client that waits for an element. If the home may have taken one for it, it waits for the answer.
     fn end_time(&mut self, at: usize, number: u64) {
-        let life = self.site(at).store.id();
+        let incarnation = self.site(at).store.id();
         let is_late = self.site(at).end_waiting(number);
         self.tell(|| format!("s{at}: the time of {number} is over"));
         if !is_late {
             self.site(at).abandon(number);
-            if let Some(call) = self.handed.waiting.get_mut(&(life, number)) {
+            if let Some(call) = self.handed.waiting.get_mut(&(incarnation, number)) {
                 call.has_left = true;
             }
         }
     }
 
     pub(crate) fn end_call(&mut self, at: usize, number: u64, outcome: &Outcome) {
-        let life = self.site(at).store.id();
-        let Some(mut call) = self.handed.waiting.remove(&(life, number)) else { return };
+        let incarnation = self.site(at).store.id();
+        let Some(mut call) = self.handed.waiting.remove(&(incarnation, number)) else { return };
         match outcome {
             _ if call.has_left => {
-                self.problem.get_or_insert(format!("request {number} of {life} has an answer for nobody"));
+                self.problem
+                    .get_or_insert(format!("request {number} of {incarnation} has an answer for nobody"));
             }
             Outcome::Reply(reply) => {
                 self.finish_call(at, &call, &replayed(reply));
@@ -322,27 +323,28 @@ impl World {
             Outcome::Unknown => {
                 self.tell(|| format!("s{at}: the client of {number} gives up"));
                 call.has_left = true;
-                self.handed.waiting.insert((life, number), call);
+                self.handed.waiting.insert((incarnation, number), call);
             }
         }
     }
 
     /// Ends the calls of a site that stops.
-    pub(crate) fn drop_calls(&mut self, life: ReplicaId) {
-        let ended = self.handed.waiting.extract_if((life, 0)..=(life, u64::MAX), |_, _| true);
+    pub(crate) fn drop_calls(&mut self, incarnation: ReplicaId) {
+        let ended = self.handed.waiting.extract_if((incarnation, 0)..=(incarnation, u64::MAX), |_, _| true);
         let takes =
             |call: &Call| ["SPOP", "LPOP", "BLPOP", "BRPOP"].iter().any(|name| call.line.starts_with(name));
         self.handed.killed += ended.filter(|(_, call)| takes(call)).count();
     }
 
     /// Ends the calls of a site that has loaded a snapshot. It must tell each client that the outcome is unknown.
-    pub(crate) fn end_life(&mut self, life: ReplicaId, effects: &[Effect]) {
-        for ((_, number), call) in self.handed.waiting.range((life, 0)..=(life, u64::MAX)) {
+    pub(crate) fn end_incarnation(&mut self, incarnation: ReplicaId, effects: &[Effect]) {
+        for ((_, number), call) in self.handed.waiting.range((incarnation, 0)..=(incarnation, u64::MAX)) {
             if !call.has_left && !effects.contains(&Effect::Answer(*number, Outcome::Unknown)) {
-                self.problem.get_or_insert(format!("request {number} of {life} has no end: {}", call.line));
+                self.problem
+                    .get_or_insert(format!("request {number} of {incarnation} has no end: {}", call.line));
             }
         }
-        self.drop_calls(life);
+        self.drop_calls(incarnation);
     }
 
     fn finish_call(&mut self, at: usize, call: &Call, reply: &Reply) {
@@ -460,8 +462,8 @@ impl World {
         self.end_calls();
         self.calm()?;
         let mut waiting = self.handed.waiting.iter();
-        if let Some(((life, number), call)) = waiting.find(|(_, call)| !call.has_left) {
-            return Err(format!("request {number} of {life} has no end: {}", call.line));
+        if let Some(((incarnation, number), call)) = waiting.find(|(_, call)| !call.has_left) {
+            return Err(format!("request {number} of {incarnation} has no end: {}", call.line));
         }
         self.check_entries()?;
         self.check_batches()?;

@@ -261,12 +261,12 @@ impl World {
     pub(crate) fn check_readers(&mut self) -> Result<(), String> {
         let readers: Vec<usize> = (0..self.places.len()).filter(|at| self.places[*at].only_reads).collect();
         for reader in readers {
-            let (name, life) = (self.places[reader].name.clone(), self.site(reader).store.id());
+            let (name, incarnation) = (self.places[reader].name.clone(), self.site(reader).store.id());
             for at in self.running() {
                 let site = self.site(at);
                 let is_known =
                     site.peer(NodeName::new(&name)).is_some() || site.members().contains_key(&name);
-                if is_known || site.store.version().of(life) > 0 {
+                if is_known || site.store.version().of(incarnation) > 0 {
                     return Err(format!("s{at} knows {name}, which only reads"));
                 }
             }

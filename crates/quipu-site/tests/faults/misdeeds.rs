@@ -11,8 +11,8 @@ use crate::classes::{CLASSES, run};
 /// A promise that the world breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misdeed {
-    /// A start writes under the same life as the previous one.
-    ReusesLife,
+    /// A start writes under the same incarnation as the previous one.
+    ReusesIncarnation,
     /// A write is acknowledged before it is durable.
     AcknowledgesEarly,
     /// Records are read although their checksum is wrong.
@@ -31,7 +31,7 @@ pub(crate) enum Misdeed {
 
 /// Each misdeed with the class of faults in which it matters, and the number of seeds within which a loss must appear.
 const MISDEEDS: [(Misdeed, &str, u64); 8] = [
-    (Misdeed::ReusesLife, "power cuts: lost tail, torn record", 300),
+    (Misdeed::ReusesIncarnation, "power cuts: lost tail, torn record", 300),
     (Misdeed::AcknowledgesEarly, "power cuts: lost tail, torn record", 300),
     (Misdeed::MendsChecksums, "damaged records", 300),
     (Misdeed::DropsLog, "partitions", 300),
@@ -47,12 +47,12 @@ impl Misdeed {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
     pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
-            (Self::HidesArrivals, Message::Report { life, version, time, sent, .. }) => {
-                Some(Message::Report { life, version, time, sent, arrived: 0 }.encode())
+            (Self::HidesArrivals, Message::Report { incarnation, version, time, sent, .. }) => {
+                Some(Message::Report { incarnation, version, time, sent, arrived: 0 }.encode())
             }
             (Self::HidesStarts, Message::Report { version, time, sent, arrived, .. }) => {
-                let life = ReplicaId::new("any".into(), 1);
-                Some(Message::Report { life, version, time, sent, arrived }.encode())
+                let incarnation = ReplicaId::new("any".into(), 1);
+                Some(Message::Report { incarnation, version, time, sent, arrived }.encode())
             }
             (Self::DropsPassedOn, Message::Frame(frame)) => {
                 let (header, _) = postcard::take_from_bytes::<Header>(frame).ok()?;

@@ -48,10 +48,10 @@ fn number(reply: &Reply) -> i64 {
 
 impl History {
     /// Returns the value of a counter whose steps have ids. An id counts unless a removal has taken one of its steps.
-    pub(crate) fn once(&self, key: &str, version: &VersionVector, life: ReplicaId) -> String {
-        let alive = self.alive(key, version, life);
+    pub(crate) fn once(&self, key: &str, version: &VersionVector, incarnation: ReplicaId) -> String {
+        let alive = self.alive(key, version, incarnation);
         let places: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
-        let known = self.known(key, version, life);
+        let known = self.known(key, version, incarnation);
         let is_flushed = |one: &&(usize, &Operation)| {
             known.iter().any(|other| other.1.change == Change::Flush && saw(*other, **one))
         };

@@ -46,7 +46,7 @@ pub(crate) struct World {
     links: BTreeSet<(usize, usize)>,
     /// Directions that lose everything, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
-    /// The lives of copied folders that ran under the name of the original. They are no members.
+    /// The incarnations of copied folders that ran under the name of the original. They are no members.
     pub(crate) copies: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
@@ -172,14 +172,15 @@ impl World {
 
     /// Starts a site. A damaged folder is replaced with an empty one, as the server's message says.
     pub(crate) fn start(&mut self, at: usize) {
-        let (life, wall) = (self.rng.u64(1..), self.clocks(at).wall);
-        let mode = (self.misdeed == Some(Misdeed::ReusesLife), self.misdeed == Some(Misdeed::MendsChecksums));
+        let (incarnation, wall) = (self.rng.u64(1..), self.clocks(at).wall);
+        let mode =
+            (self.misdeed == Some(Misdeed::ReusesIncarnation), self.misdeed == Some(Misdeed::MendsChecksums));
         let place = &mut self.places[at];
-        let mut opened = place.folder.open(&place.name, life, mode);
+        let mut opened = place.folder.open(&place.name, incarnation, mode);
         if opened.is_err() {
             self.lose_folder(at, Folder::default());
             let place = &mut self.places[at];
-            opened = place.folder.open(&place.name, life, mode);
+            opened = place.folder.open(&place.name, incarnation, mode);
         }
         let mut opened = opened.expect("an empty folder is not damaged");
         opened.store.set_time(wall);
@@ -201,7 +202,7 @@ impl World {
             piece: PIECE,
             format: self.places[at].format,
         };
-        let mut site = Site::open(opened, settings, life);
+        let mut site = Site::open(opened, settings, incarnation);
         if self.places[at].folder.is_behind() {
             site.note_behind();
         }
@@ -220,8 +221,9 @@ impl World {
         let versions: Vec<VersionVector> =
             others.collect::<Vec<_>>().into_iter().map(|other| self.site(other).store.version()).collect();
         for one in &mut self.history.0 {
-            one.is_safe &=
-                versions.iter().any(|version| one.frame.is_some_and(|number| version.of(one.life) >= number));
+            one.is_safe &= versions
+                .iter()
+                .any(|version| one.frame.is_some_and(|number| version.of(one.incarnation) >= number));
         }
     }
 
@@ -236,17 +238,17 @@ impl World {
         }
         if let Some(site) = self.places[at].site.take() {
             self.drop_calls(site.store.id());
-            self.history.0.retain(|one| one.life != site.store.id() || one.frame.is_some());
+            self.history.0.retain(|one| one.incarnation != site.store.id() || one.frame.is_some());
         }
     }
 
     /// Appends the changes since the last commit to the log.
     pub(crate) fn commit(&mut self, at: usize) {
-        let (life, version) = (self.site(at).store.id(), self.site(at).store.version());
+        let (incarnation, version) = (self.site(at).store.id(), self.site(at).store.version());
         let new = self.commit_frames(at);
-        self.note_frames(at, new, life, version);
+        self.note_frames(at, new, incarnation, version);
         // What is in no frame has changed nothing.
-        self.history.0.retain(|one| one.life != life || one.frame.is_some());
+        self.history.0.retain(|one| one.incarnation != incarnation || one.frame.is_some());
     }
 
     /// Does the same and returns the new frames.
@@ -259,13 +261,19 @@ impl World {
     }
 
     /// Records what new frames of the log mean for the history. `version` is that before them.
-    fn note_frames(&mut self, at: usize, new: Vec<Frame>, life: ReplicaId, mut version: VersionVector) {
+    fn note_frames(
+        &mut self,
+        at: usize,
+        new: Vec<Frame>,
+        incarnation: ReplicaId,
+        mut version: VersionVector,
+    ) {
         for frame in new {
-            if frame.life == life {
+            if frame.incarnation == incarnation {
                 self.note_left_deadlines(at, &version);
                 self.note_frame(&frame);
             }
-            version.join(&up_to(frame.life, frame.last));
+            version.join(&up_to(frame.incarnation, frame.last));
         }
     }
 
@@ -278,25 +286,27 @@ impl World {
     }
 
     pub(crate) fn acknowledge(&mut self, at: usize) {
-        let life = self.site(at).store.id();
+        let incarnation = self.site(at).store.id();
         let last = if self.class.event == Event::Diskless { self.last_in_journal(at) } else { u64::MAX };
         let is_done = |number: Option<u64>| number.is_some_and(|number| number <= last);
-        let done = self.history.0.iter_mut().filter(|one| one.life == life && is_done(one.frame));
+        let done =
+            self.history.0.iter_mut().filter(|one| one.incarnation == incarnation && is_done(one.frame));
         done.for_each(|one| one.is_safe = true);
     }
 
     /// Passes an event to a site, and carries out the effects.
     pub(crate) fn step(&mut self, at: usize, input: Input<'_>) {
         self.commit(at);
-        let (now, life, version) = (self.clocks(at), self.site(at).store.id(), self.site(at).store.version());
+        let (now, incarnation, version) =
+            (self.clocks(at), self.site(at).store.id(), self.site(at).store.version());
         let was_loading = self.site(at).is_loading();
         let Place { folder, site, .. } = &mut self.places[at];
         let (from, mut effects) = (folder.log.frames.len(), Vec::new());
         site.as_mut().expect("the site runs").step(input, &mut folder.log, now, &mut effects);
         let new = folder.since(from);
-        self.note_frames(at, new, life, version);
-        if self.site(at).store.id() != life {
-            self.end_life(life, &effects);
+        self.note_frames(at, new, incarnation, version);
+        if self.site(at).store.id() != incarnation {
+            self.end_incarnation(incarnation, &effects);
         }
         for effect in effects {
             self.carry_out(at, effect);
@@ -476,8 +486,8 @@ impl World {
     }
 }
 
-/// Returns the version vector of all changes of one life up to a number.
-fn up_to(life: ReplicaId, number: u64) -> VersionVector {
-    let up_to = |number| VersionVector::up_to(Dot::new(life, number));
+/// Returns the version vector of all changes of one incarnation up to a number.
+fn up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
+    let up_to = |number| VersionVector::up_to(Dot::new(incarnation, number));
     NonZeroU64::new(number).map_or_else(VersionVector::default, up_to)
 }

@@ -37,7 +37,7 @@ fn step(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result<
         return Ok(());
     }
     store.refresh(key);
-    let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.lives));
+    let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
     let sum = whole_sum(shown.as_ref(), by, Failure::NOT_INTEGER)?;
     store.step(key, &by.into());
     out.integer(sum);
@@ -67,7 +67,7 @@ pub(super) fn incrbyfloat(
     store.of_kind(key, Kind::String)?;
     let by = decimal(arguments[1], Failure::INFINITE)?;
     store.refresh(key);
-    let shown = store.get(key).map(|content| content.shown(&store.lives));
+    let shown = store.get(key).map(|content| content.shown(&store.incarnations));
     let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;
     store.step(key, &by);
     out.bulk(sum.to_string().as_bytes());

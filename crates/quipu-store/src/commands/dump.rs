@@ -43,7 +43,7 @@ impl Store {
         match content.kind() {
             None | Some(Kind::String) => {
                 begin(bytes, mark::STRING);
-                put_text(bytes, &content.shown(&self.lives).to_bytes().unwrap_or_default());
+                put_text(bytes, &content.shown(&self.incarnations).to_bytes().unwrap_or_default());
             }
             Some(Kind::List) => {
                 let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));
@@ -56,7 +56,8 @@ impl Store {
                 put_texts(bytes, &set.collect::<Vec<_>>());
             }
             Some(Kind::Hash) => {
-                let hash = content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(&self.lives));
+                let hash =
+                    content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(&self.incarnations));
                 let pairs: Vec<_> = hash.collect();
                 begin(bytes, mark::HASH);
                 put_number(bytes, pairs.len() as u64);

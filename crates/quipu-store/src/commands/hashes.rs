@@ -18,7 +18,7 @@ impl Store {
     }
 
     pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Shown<'_>>, Failure> {
-        let shown = self.fields(key)?.map(|fields| fields.shown(field, &self.lives));
+        let shown = self.fields(key)?.map(|fields| fields.shown(field, &self.incarnations));
         Ok(shown.filter(|shown| *shown != Shown::Nothing))
     }
 }
@@ -132,7 +132,7 @@ pub(super) fn hlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
 
 fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<Vec<Pair<'a>>, Failure> {
-    Ok(store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.lives)).collect())
+    Ok(store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
 }
 
 pub(super) fn hgetall(
@@ -156,7 +156,10 @@ pub(super) fn hkeys(
 ) -> Result<(), Failure> {
     let fields = store.fields(arguments[0])?;
     out.array(fields.map_or(0, Fields::len));
-    fields.into_iter().flat_map(|fields| fields.pairs(&store.lives)).for_each(|(field, _)| out.bulk(field));
+    fields
+        .into_iter()
+        .flat_map(|fields| fields.pairs(&store.incarnations))
+        .for_each(|(field, _)| out.bulk(field));
     Ok(())
 }
 
@@ -212,10 +215,10 @@ pub(super) fn hscan(
     let fields = store.fields(arguments[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
-        Some((fields, None)) => (0, scan.all(fields.pairs(&store.lives), |(field, _)| field)),
+        Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found.into_iter().map(|(field, scalar)| (field, scalar.shown(&store.lives)));
+            let found = found.into_iter().map(|(field, scalar)| (field, scalar.shown(&store.incarnations)));
             (next, found.map(|(field, shown)| (field, shown.to_bytes().unwrap_or_default())).collect())
         }
     };
@@ -239,7 +242,7 @@ pub(super) fn hrandfield(
     let random = Random::parse(&arguments[1..], "withvalues")?;
     let mut rng = store.rng.clone();
     let fields = store.fields(arguments[0])?;
-    let entry = |index| fields?.nth(index, &store.lives);
+    let entry = |index| fields?.nth(index, &store.incarnations);
     random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
     store.rng = rng;
     Ok(())

@@ -220,9 +220,9 @@ pub(super) fn object(
 /// Returns the representation that Redis would choose with its default settings.
 fn encoding(store: &Store, content: Content<'_>) -> &'static str {
     if let Some(part) = content.shown_part() {
-        return part.encoding(&store.lives);
+        return part.encoding(&store.incarnations);
     }
-    match content.text(&store.lives).filter(|text| text.len() <= 44) {
+    match content.text(&store.incarnations).filter(|text| text.len() <= 44) {
         Some(text) if crate::number::parse_integer(&text.get(0..text.len())).is_some() => "int",
         Some(_) => "embstr",
         None => "raw",
@@ -254,8 +254,8 @@ pub(super) fn memory(
         return Ok(());
     };
     let size = match content.shown_part() {
-        Some(part) => part.memory(&store.lives, samples),
-        None => content.text(&store.lives).map_or(0, |text| text.len()),
+        Some(part) => part.memory(&store.incarnations, samples),
+        None => content.text(&store.incarnations).map_or(0, |text| text.len()),
     };
     integer_of(ENTRY + key.len() + size, out);
     Ok(())
@@ -285,7 +285,7 @@ impl Plain {
         };
         let value = match part {
             Some(part) => Value::Other(part),
-            None => Value::String(content.shown(&store.lives).to_bytes()?.into_owned()),
+            None => Value::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
         };
         Some(Self { value, deadline: content.deadline() })
     }
@@ -387,10 +387,12 @@ pub(super) fn explain(
         return Ok(());
     };
     let (kinds, values) = match content {
-        Content::Object(object) => (object.kinds().collect::<Vec<_>>(), object.candidates(&store.lives)),
+        Content::Object(object) => {
+            (object.kinds().collect::<Vec<_>>(), object.candidates(&store.incarnations))
+        }
         _ => (
             content.kind().into_iter().collect(),
-            content.shown(&store.lives).to_bytes().into_iter().collect(),
+            content.shown(&store.incarnations).to_bytes().into_iter().collect(),
         ),
     };
     out.map(2);

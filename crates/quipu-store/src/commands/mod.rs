@@ -453,7 +453,7 @@ impl Store {
 
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Failure> {
         let content = self.of_kind(key, Kind::String)?;
-        Ok(content.and_then(|content| match content.shown(&self.lives) {
+        Ok(content.and_then(|content| match content.shown(&self.incarnations) {
             Shown::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
             Shown::Text(bytes) => Some(Cow::Owned(bytes)),
             other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),

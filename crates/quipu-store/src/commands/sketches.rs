@@ -55,7 +55,7 @@ pub(super) fn pfadd(
     let known = store.part::<Shares>(arguments[0])?;
     // With the hash of Redis, a sketch can move there and back while elements are added.
     let is_earlier =
-        store.format < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.lives));
+        store.format < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.incarnations));
     let mut registers = Sketch::default();
     for element in &arguments[1..] {
         let mut one = Sketch::default();

@@ -28,7 +28,7 @@ impl Store {
 
     /// Returns the string under a key, for readers of its length or of a part.
     pub(super) fn text(&self, key: &[u8]) -> Result<Option<Text<'_>>, Failure> {
-        Ok(self.of_kind(key, Kind::String)?.and_then(|content| content.text(&self.lives)))
+        Ok(self.of_kind(key, Kind::String)?.and_then(|content| content.text(&self.incarnations)))
     }
 
     /// Does the same, also for a `HyperLogLog`. A missing key has an empty string.

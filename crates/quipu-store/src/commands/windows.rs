@@ -152,7 +152,9 @@ impl Window {
     fn read(store: &Store, key: &[u8]) -> Result<Self, Failure> {
         let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
         let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
-        for (name, value) in store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.lives)) {
+        for (name, value) in
+            store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
+        {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
             match (begin, parse_integer(&value)) {
                 (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),

@@ -9,7 +9,7 @@ use serde_bytes::Bytes;
 use super::Cursor;
 use crate::change::Change;
 use crate::deadlines::Deadline;
-use crate::lives::{Lives, Sides};
+use crate::incarnations::{Incarnations, Sides};
 use crate::object::Object;
 use crate::{FrameError, RESERVED, Store};
 
@@ -37,26 +37,26 @@ impl Store {
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
     ///
     /// # Errors
-    /// [`FrameError`] if the two stores together have too many lives. The content is then unchanged.
+    /// [`FrameError`] if the two stores together have too many incarnations. The content is then unchanged.
     pub fn merge(&mut self, snapshot: Snapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
-        let mut lives = self.lives.clone();
-        let sides = lives.merge(&other.lives).ok_or(FrameError::Malformed { at: 0 })?;
+        let mut incarnations = self.incarnations.clone();
+        let sides = incarnations.merge(&other.incarnations).ok_or(FrameError::Malformed { at: 0 })?;
         // The dots of both stores then have the same indexes.
-        other.lives = lives;
+        other.incarnations = incarnations;
         for piece in snapshot.pieces {
             other.add_piece(&piece)?;
         }
-        self.lives = other.lives;
+        self.incarnations = other.incarnations;
         self.write_format(other.format);
-        self.decisions.merge(other.decisions, self.lives.id(self.me));
+        self.decisions.merge(other.decisions, self.incarnations.id(self.me));
         let new = other.keys.iter().filter(|(name, _)| self.keys.content(name).is_none());
         let names: Vec<Vec<u8>> = self.keys.iter().chain(new).map(|(name, _)| name.to_vec()).collect();
         for name in names {
             let mut theirs = Object::default();
             other.keys.restore(&name, |object| theirs = std::mem::take(object));
-            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, (&self.lives, seed)));
+            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, (&self.incarnations, seed)));
             self.note_missing(&name);
         }
         self.learn_places();
@@ -68,21 +68,21 @@ impl Store {
 }
 
 impl Object {
-    fn merge(&mut self, mut other: Self, sides: &Sides, (lives, seed): (&Lives, u64)) {
+    fn merge(&mut self, mut other: Self, sides: &Sides, (incarnations, seed): (&Incarnations, u64)) {
         for object in [&mut *self, &mut other] {
             if let Some(expired) = object.expired.take() {
                 object.join(expired.content, seed);
             }
         }
         self.scalar = self.scalar.merged(&other.scalar, sides);
-        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (lives, seed));
+        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (incarnations, seed));
         let ours = std::mem::take(&mut self.deadlines);
         let [ours, theirs] =
             [ours, other.deadlines].map(|all| all.iter().copied().collect::<Vec<Deadline>>());
         for deadline in sides.merge(&ours, &theirs, |deadline| deadline.dot) {
             self.deadlines.add(deadline);
         }
-        self.arrange(lives, seed);
+        self.arrange(incarnations, seed);
         self.tidy();
     }
 }

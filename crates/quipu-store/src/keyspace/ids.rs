@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Keyspace;
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::object::Object;
 
 /// Most counters that are examined at a time.

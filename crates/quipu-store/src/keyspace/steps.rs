@@ -8,11 +8,11 @@ use smallvec::SmallVec;
 use super::Keyspace;
 use crate::change::{Change, Target};
 use crate::content::{Content, Short};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::lean;
-use crate::lives::{Author, Dot, Life, Lives};
 use crate::number::Number;
 use crate::steps::{Run, Step};
-use crate::tally::{LIVES, Packed, Tally};
+use crate::tally::{INCARNATIONS, Packed, Tally};
 
 /// Number of counters with pending steps among which one is searched.
 const LATEST: usize = 1024;
@@ -23,8 +23,8 @@ const PREFETCHED: usize = 32;
 impl Keyspace {
     /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
     #[inline]
-    pub(crate) fn quick_step(&mut self, me: Life, key: &[u8], by: i64) -> Option<i64> {
-        if me >= LIVES {
+    pub(crate) fn quick_step(&mut self, me: Incarnation, key: &[u8], by: i64) -> Option<i64> {
+        if me >= INCARNATIONS {
             return None;
         }
         let new = || {
@@ -39,8 +39,8 @@ impl Keyspace {
         };
         let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
         let sum = tallies.iter().map(Packed::total).sum::<i64>().checked_add(by)?;
-        let Some(own) = tallies.iter_mut().find(|tally| tally.life() == me) else {
-            // More writers can be earlier lives of this site. The general path folds their steps.
+        let Some(own) = tallies.iter_mut().find(|tally| tally.incarnation() == me) else {
+            // More writers can be earlier incarnations of this site. The general path folds their steps.
             let is_new = tallies.len() == 1 && self.add_tally(cell, new()?);
             self.pending.extend(is_new.then_some((cell, 0)));
             return is_new.then_some(sum);
@@ -58,20 +58,26 @@ impl Keyspace {
         let Some(short) = self.table.at_mut(cell) else { return false };
         let Some(Content::Tallies(tallies)) = self.contents.get(short) else { return false };
         let mut tallies: SmallVec<[Packed; 4]> = tallies.iter().copied().chain([tally]).collect();
-        lean::sort_by_key(&mut tallies, Packed::life);
+        lean::sort_by_key(&mut tallies, Packed::incarnation);
         let new = self.contents.insert_tallies(&tallies);
         self.contents.free(std::mem::replace(short, new));
         true
     }
 
     /// Adds to any counter. The caller has checked that the value is a number and that the sum fits. Frames have the `format`.
-    pub(crate) fn step(&mut self, me: Life, key: &[u8], by: &Number, (lives, format): (&Lives, u8)) {
+    pub(crate) fn step(
+        &mut self,
+        me: Incarnation,
+        key: &[u8],
+        by: &Number,
+        (incarnations, format): (&Incarnations, u8),
+    ) {
         let cell = self.find_or_insert(key);
         let (mut before, mut total, mut was_pending) = (Number::ZERO, by.clone(), false);
         let seed = self.seed;
         self.change(cell, |object| {
             let dot = Dot::new(me, Dot::PENDING);
-            object.begin(dot, lives, seed);
+            object.begin(dot, incarnations, seed);
             if let Some(steps) = object.own_steps(&Target::key(key), me) {
                 (before, total) = (steps.total.clone(), steps.total.plus(by).fitted(format));
                 was_pending = steps.last == dot;
@@ -97,7 +103,7 @@ impl Keyspace {
     }
 
     /// Numbers all other pending steps, beginning after `known`, and puts them into `run`.
-    pub(crate) fn number_all_steps(&mut self, me: Life, mut known: u64, run: &mut Run) {
+    pub(crate) fn number_all_steps(&mut self, me: Incarnation, mut known: u64, run: &mut Run) {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
             if at.is_multiple_of(PREFETCHED) {
@@ -105,7 +111,8 @@ impl Keyspace {
             }
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(tallies) = self.contents.tallies_mut(short)
-                && let Some(own) = tallies.iter_mut().find(|tally| tally.life() == me && tally.is_pending())
+                && let Some(own) =
+                    tallies.iter_mut().find(|tally| tally.incarnation() == me && tally.is_pending())
                 && own.number_steps(known + 1).is_some()
             {
                 known += 1;
@@ -123,7 +130,7 @@ impl Keyspace {
 
     /// Takes the pending steps of a counter, with the sum before them. If it was not among the latest counters, all pending
     /// steps are taken, because many searches would take long.
-    pub(crate) fn take_pending_at(&mut self, me: Life, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
+    pub(crate) fn take_pending_at(&mut self, me: Incarnation, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         if self.pending.is_empty() && self.fractions.is_empty() {
             return SmallVec::new();
         }
@@ -143,10 +150,10 @@ impl Keyspace {
     }
 
     /// Returns true if the latest steps of a counter are not in a frame yet.
-    fn is_pending(&self, me: Life, cell: u32) -> bool {
+    fn is_pending(&self, me: Incarnation, cell: u32) -> bool {
         match self.at(cell) {
             Some((_, Content::Tallies(tallies))) => {
-                tallies.iter().any(|tally| tally.life() == me && tally.is_pending())
+                tallies.iter().any(|tally| tally.incarnation() == me && tally.is_pending())
             }
             Some((_, Content::Object(object))) => {
                 object.scalar.steps_of(me).is_some_and(|steps| steps.last.number() == Dot::PENDING)
@@ -156,7 +163,12 @@ impl Keyspace {
     }
 
     /// Numbers the pending steps at a cell, and returns the key and the sum. Returns `None` if nothing is pending.
-    pub(crate) fn number_steps(&mut self, me: Life, cell: u32, number: u64) -> Option<(Vec<u8>, Number)> {
+    pub(crate) fn number_steps(
+        &mut self,
+        me: Incarnation,
+        cell: u32,
+        number: u64,
+    ) -> Option<(Vec<u8>, Number)> {
         let (name, short) = self.table.entry_mut(cell)?;
         let (name, dot) = (name.to_vec(), Dot::new(me, number));
         if let Some(object) = self.contents.object_mut(*short) {
@@ -173,8 +185,8 @@ impl Keyspace {
         &mut self,
         step: &Step<'_>,
         author: &Author<'_>,
-        lives: &Lives,
-        me: Life,
+        incarnations: &Incarnations,
+        me: Incarnation,
         leftovers: &mut Vec<Vec<u8>>,
     ) {
         if self.set_tally(step, author.dot).is_some() {
@@ -182,7 +194,13 @@ impl Keyspace {
         }
         let total = Number::from(step.total);
         let by = total.minus(&step.before.into());
-        self.apply(&Change::Step { at: Target::key(step.key), total, by }, author, lives, me, leftovers);
+        self.apply(
+            &Change::Step { at: Target::key(step.key), total, by },
+            author,
+            incarnations,
+            me,
+            leftovers,
+        );
     }
 
     /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.
@@ -197,9 +215,9 @@ impl Keyspace {
             return (step.before == 0).then_some(());
         };
         let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
-        match tallies.iter_mut().find(|tally| tally.life() == dot.life()) {
+        match tallies.iter_mut().find(|tally| tally.incarnation() == dot.incarnation()) {
             Some(tally) if tally.last().number() > dot.number() => Some(()),
-            // The life has begun a new sum.
+            // The incarnation has begun a new sum.
             Some(tally) if step.before == 0 && tally.total() != 0 && tally.last() != dot => None,
             Some(tally) => tally.set(dot.number(), step.total),
             None => (step.before == 0 && self.add_tally(cell, new)).then_some(()),

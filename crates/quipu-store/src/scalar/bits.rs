@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::{More, Scalar, is_seen_dot};
-use crate::lives::{Author, Dot, Lives, Settled};
+use crate::incarnations::{Author, Dot, Incarnations, Settled};
 use crate::value::Write;
 
 /// The change of one bit.
@@ -32,9 +32,9 @@ pub(crate) struct Bits {
     /// The string that follows from the old changes.
     #[serde(with = "serde_bytes")]
     old: Vec<u8>,
-    /// The latest of these changes of each life.
+    /// The latest of these changes of each incarnation.
     marks: Vec<Dot>,
-    /// The latest change of each life, old or not.
+    /// The latest change of each incarnation, old or not.
     latest: Vec<Dot>,
     /// Other additions.
     ones: BTreeSet<(u32, Dot)>,
@@ -253,16 +253,16 @@ impl Scalar {
     }
 
     /// Returns the bit at a position and the length of the string in bytes, if there are changed bits and no sum.
-    pub(crate) fn bit(&self, at: u32, lives: &Lives) -> Option<(bool, usize)> {
+    pub(crate) fn bit(&self, at: u32, incarnations: &Incarnations) -> Option<(bool, usize)> {
         let bits = self.bits().filter(|_| !self.has_sums())?;
-        let write = self.latest(lives);
+        let write = self.latest(incarnations);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
     /// Returns the string, if there are changed bits and no sum.
-    pub(crate) fn changed_text(&self, lives: &Lives) -> Option<Text<'_>> {
+    pub(crate) fn changed_text(&self, incarnations: &Incarnations) -> Option<Text<'_>> {
         let bits = self.bits().filter(|_| !self.has_sums())?;
-        Some(Text::Changed(bits, self.latest(lives)))
+        Some(Text::Changed(bits, self.latest(incarnations)))
     }
 
     pub(super) fn bits(&self) -> Option<&Bits> {
@@ -311,9 +311,9 @@ fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
     }
 }
 
-/// Notes a change, unless a later one of the same life is noted.
+/// Notes a change, unless a later one of the same incarnation is noted.
 pub(crate) fn mark(marks: &mut Vec<Dot>, dot: Dot) {
-    match marks.iter_mut().find(|mark| mark.life() == dot.life()) {
+    match marks.iter_mut().find(|mark| mark.incarnation() == dot.incarnation()) {
         Some(mark) => *mark = dot.max(*mark),
         None => marks.push(dot),
     }

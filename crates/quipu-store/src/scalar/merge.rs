@@ -1,7 +1,7 @@
 //! Merging the strings and counters of two snapshots.
 
 use super::{Folded, More, Scalar, Steps, is_replaced, sort};
-use crate::lives::{Known, Sides};
+use crate::incarnations::{Known, Sides};
 
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
@@ -37,9 +37,9 @@ impl Scalar {
     }
 }
 
-/// Returns true if the other store knows more changes of the life that made these steps, and so has the newer sums.
+/// Returns true if the other store knows more changes of the incarnation that made these steps, and so has the newer sums.
 fn is_behind(steps: &Steps, sides: &Sides) -> bool {
-    sides.ours.of(steps.last.life()) < sides.theirs.of(steps.last.life())
+    sides.ours.of(steps.last.incarnation()) < sides.theirs.of(steps.last.incarnation())
 }
 
 impl Steps {
@@ -48,7 +48,7 @@ impl Steps {
     /// That store keeps no trace of a sum that it has removed entirely. If the sum has grown meanwhile, all of it therefore stays.
     fn merged(&self, other: &Scalar, known: &Known) -> Option<Self> {
         let overlaps = |same: &&Self| {
-            same.last.life() == self.last.life()
+            same.last.incarnation() == self.last.incarnation()
                 && same.first <= self.last.number()
                 && self.first <= same.last.number()
         };

@@ -2,8 +2,8 @@
 //!
 //! | form | content | encoding |
 //! |---|---|---|
-//! | 0 | a value with the life and time of the origin | number, value |
-//! | 1 | any value | number, life, time, value |
+//! | 0 | a value with the incarnation and time of the origin | number, value |
+//! | 1 | any value | number, incarnation, time, value |
 //! | 2 | sums of a counter | how many, sums |
 //! | 3 | the same on a written value | how many, sums, and a value in form 1 |
 //!
@@ -12,7 +12,7 @@
 
 use super::{Folded, More, Scalar, Shown, Steps};
 use crate::change::Change;
-use crate::lives::{Author, Dot, Life};
+use crate::incarnations::{Author, Dot, Incarnation};
 use crate::number::Number;
 use crate::steps::{folded, unfolded, write};
 use crate::types::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
@@ -73,14 +73,14 @@ impl Packed for Scalar {
     }
 }
 
-/// Appends a value, and returns its form. The short form needs the life and time of the origin.
+/// Appends a value, and returns its form. The short form needs the incarnation and time of the origin.
 fn pack_value(
     (dot, at, value): (Dot, u64, &[u8]),
     may_be_short: bool,
     origin: &Origin,
     bytes: &mut Vec<u8>,
 ) -> u8 {
-    let is_short = may_be_short && dot.life() == origin.dot.life() && at == origin.time;
+    let is_short = may_be_short && dot.incarnation() == origin.dot.incarnation() && at == origin.time;
     if is_short {
         origin.pack_number(dot, bytes);
     } else {
@@ -176,12 +176,12 @@ impl Block<Scalar> {
         self.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
     }
 
-    /// Returns the sum of a life in a field.
-    pub(crate) fn steps_of(&self, field: &[u8], life: Life) -> Option<Steps> {
+    /// Returns the sum of an incarnation in a field.
+    pub(crate) fn steps_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Steps> {
         let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
         let origin = self.origin();
         let sums = (0..take(&mut entry.value)).map(|_| Steps::unpack(&origin, &mut entry.value));
-        sums.filter(|(is_folded, steps)| !is_folded && steps.last.life() == life)
+        sums.filter(|(is_folded, steps)| !is_folded && steps.last.incarnation() == incarnation)
             .last()
             .map(|(_, steps)| steps)
     }
@@ -204,7 +204,7 @@ impl Block<Scalar> {
             Err(count) if count < ENTRIES => self.size()..self.size(),
             Ok(mut entry) if entry.form < 2 => {
                 let (known, _) = take_change(entry.form, &self.origin(), &mut entry.value);
-                let is_later = known.life() == dot.life() && known > dot;
+                let is_later = known.incarnation() == dot.incarnation() && known > dot;
                 if is_later || !author.has_seen(known) {
                     return false;
                 }
@@ -230,7 +230,7 @@ impl Block<Scalar> {
         let from = end - entry.value.len();
         let (is_folded, mut steps) = Steps::unpack(&origin, &mut entry.value);
         let until = end - entry.value.len();
-        let is_next = steps.last.life() == dot.life() && steps.last < dot;
+        let is_next = steps.last.incarnation() == dot.incarnation() && steps.last < dot;
         if count > 1 || is_folded || !is_next || steps.is_closed(total, by, 0) {
             return None;
         }
@@ -244,7 +244,7 @@ impl Block<Scalar> {
     /// often writes all, and then they take less memory.
     fn renew(&mut self, change: &Origin) {
         let origin = self.origin();
-        let is_same = |dot: Dot, time| (dot.life(), time) == (change.dot.life(), change.time);
+        let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
         let first = self.entries().next().filter(|first| first.form == 1 && first.place.end < self.size());
         let is_written = |mut first: Entry<'_>| {
             let (dot, time) = take_change(1, &origin, &mut first.value);

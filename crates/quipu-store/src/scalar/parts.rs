@@ -1,8 +1,8 @@
 //! Taking old content out of a string or counter, and joining it again. A sum is as old as its last step.
 
 use super::{More, Scalar, Steps};
+use crate::incarnations::{Dot, Incarnation, Incarnations};
 use crate::lean;
-use crate::lives::{Dot, Life, Lives};
 use crate::number::Number;
 use crate::value::{CLOCK_BITS, Write, clock};
 
@@ -32,8 +32,8 @@ impl Scalar {
     }
 
     /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
-    pub(crate) fn claim(&self, lives: &Lives) -> Option<(u64, Dot)> {
-        let latest = self.latest(lives)?;
+    pub(crate) fn claim(&self, incarnations: &Incarnations) -> Option<(u64, Dot)> {
+        let latest = self.latest(incarnations)?;
         Some((latest.at >> CLOCK_BITS, latest.dot)).filter(|(epoch, _)| *epoch > 0)
     }
 
@@ -85,7 +85,7 @@ impl Scalar {
         all.folded.dedup_by_key(|folded| folded.last);
         sort(&mut all.steps);
         all.steps.dedup_by(|later, one| {
-            let is_same = (one.last.life(), one.first) == (later.last.life(), later.first);
+            let is_same = (one.last.incarnation(), one.first) == (later.last.incarnation(), later.first);
             if is_same && later.last > one.last {
                 std::mem::swap(one, later);
             }
@@ -102,27 +102,28 @@ impl Scalar {
         scalar
     }
 
-    /// Removes a life's steps up to the number `last`, with this sum.
-    pub(crate) fn remove_steps(&mut self, life: Life, last: u64, total: &Number) {
+    /// Removes an incarnation's steps up to the number `last`, with this sum.
+    pub(crate) fn remove_steps(&mut self, incarnation: Incarnation, last: u64, total: &Number) {
         if let Some(more) = &mut self.more {
-            more.remove_prefix(life, last, total);
+            more.remove_prefix(incarnation, last, total);
             more.steps.retain(|steps| steps.is_alive());
             self.tidy();
         }
     }
 
-    /// Returns the last step and the sum of each entry of another life for which `test` is true.
+    /// Returns the last step and the sum of each entry of another incarnation for which `test` is true.
     pub(crate) fn steps_with(
         &self,
-        me: Life,
+        me: Incarnation,
         test: impl Fn(Dot) -> bool,
     ) -> impl Iterator<Item = (Dot, Number)> {
-        let others = self.steps().iter().filter(move |steps| steps.last.life() != me && test(steps.last));
+        let others =
+            self.steps().iter().filter(move |steps| steps.last.incarnation() != me && test(steps.last));
         others.map(|steps| (steps.last, steps.total.clone()))
     }
 }
 
-/// Sorts the entries by life, and those of one life by age.
+/// Sorts the entries by incarnation, and those of one incarnation by age.
 pub(super) fn sort(steps: &mut [Steps]) {
-    lean::sort_by_key(steps, |steps| (steps.last.life(), steps.first));
+    lean::sort_by_key(steps, |steps| (steps.last.incarnation(), steps.first));
 }

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::Scalar;
+use crate::incarnations::Dot;
 use crate::lean;
-use crate::lives::Dot;
 use crate::number::Number;
 use crate::types::{Entry, take};
 use crate::value::{Value, Write};

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::Scalar;
+use crate::incarnations::Incarnations;
 use crate::lean;
-use crate::lives::Lives;
 use crate::number::Number;
 use crate::value::Write;
 
@@ -21,10 +21,10 @@ pub(crate) enum Shown<'a> {
 impl Scalar {
     /// Returns the value that readers see: the latest write, plus all remaining steps if the written value is a number.
     #[inline]
-    pub(crate) fn shown(&self, lives: &Lives) -> Shown<'_> {
+    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
         match self.only_write() {
             Some(write) => Shown::Bytes(write.value.bytes()),
-            None => self.shown_on(self.latest(lives)),
+            None => self.shown_on(self.latest(incarnations)),
         }
     }
 
@@ -48,9 +48,9 @@ impl Scalar {
     }
 
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
-    pub(crate) fn candidates(&self, lives: &Lives) -> Vec<Shown<'_>> {
+    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Shown<'_>> {
         let mut writes: Vec<_> = self.present().collect();
-        lean::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(lives)));
+        lean::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(incarnations)));
         let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
         latest.into_iter().map(|write| self.shown_on(write)).collect()
     }

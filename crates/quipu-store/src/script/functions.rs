@@ -103,7 +103,7 @@ impl Store {
         self.scripts.libraries.get_or_init(|| {
             let mut libraries = Libraries::default();
             let fields = self.fields(RESERVED).ok().flatten();
-            let pairs = fields.into_iter().flat_map(|fields| fields.pairs(&self.lives));
+            let pairs = fields.into_iter().flat_map(|fields| fields.pairs(&self.incarnations));
             let mut stored: Vec<_> = pairs
                 .filter_map(|(name, value)| {
                     let name = std::str::from_utf8(name.strip_prefix(FIELD)?).ok()?;

@@ -16,8 +16,8 @@ impl Store {
 
     /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
     pub fn latest_write(&self) -> u64 {
-        let lives = (0..).zip(self.lives.all_known()).filter(|(_, known)| **known > 0);
-        lives.map(|(life, _)| self.lives.clock(life)).max().unwrap_or(0)
+        let incarnations = (0..).zip(self.incarnations.all_known()).filter(|(_, known)| **known > 0);
+        incarnations.map(|(incarnation, _)| self.incarnations.clock(incarnation)).max().unwrap_or(0)
     }
 
     /// Notes the sites that may not become a home because of their clocks.

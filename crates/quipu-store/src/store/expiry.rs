@@ -14,7 +14,7 @@ use crate::change::{Change, FreedSteps, Target};
 use crate::content::Content;
 use crate::deadlines::{Deadline, NEVER};
 use crate::frame::TIMED;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::object::Object;
 use crate::types::Fields;
@@ -81,11 +81,11 @@ impl Store {
     /// Says that this site writes to a key after a deadline.
     fn mark(&mut self, key: &[u8], passed: u64) {
         let Some(object) = self.object(key) else { return };
-        if object.deadlines.marks_after(passed).any(|mark| mark.life() == self.me) {
+        if object.deadlines.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
             return;
         }
         let ahead = object.deadlines.iter().map(|deadline| deadline.until).filter(|until| *until > passed);
-        let keeps = ahead.chain(object.kept(passed, &self.lives)).collect();
+        let keeps = ahead.chain(object.kept(passed, &self.incarnations)).collect();
         let since = self.now.max(passed);
         self.change(&Change::Deadline { key: Bytes::new(key), since, until: passed, keeps });
     }
@@ -100,7 +100,7 @@ impl Store {
         self.free_scores(key);
         // A deadline that has passed goes on hiding older values.
         let Some(object) = self.object(key) else { return };
-        let (keeps, steps) = (object.kept(passed, &self.lives), self.steps_with(object, |_| true));
+        let (keeps, steps) = (object.kept(passed, &self.incarnations), self.steps_with(object, |_| true));
         let (key, marks, steps) = (Bytes::new(key), Vec::new(), freed(&steps));
         self.change(&Change::Free { key, from: 0, until: NEVER, marks, steps, keeps });
     }
@@ -115,7 +115,7 @@ impl Store {
         if let Some(object) = self.object(key) {
             let replaced = object.deadlines.iter().filter(|deadline| deadline.until > passed);
             since = replaced.map(|deadline| deadline.since).fold(since, u64::min);
-            keeps = object.kept(passed, &self.lives);
+            keeps = object.kept(passed, &self.incarnations);
         }
         // Another site's clock can be ahead.
         let until = until.max(passed + 1);
@@ -132,7 +132,7 @@ impl Store {
         let until = until.min(self.now);
         let is_new = since == 0 || self.examined.since != since;
         let mut places = if is_new { [(since, u32::MAX); 2] } else { self.examined.places };
-        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.lives.id(dot.life()));
+        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.incarnations.id(dot.incarnation()));
         let mut due = Vec::new();
         for (list, last) in places.iter_mut().enumerate() {
             let mut in_vain = 0;
@@ -141,7 +141,7 @@ impl Store {
                     break;
                 }
                 let mut passed = object.deadlines.iter().filter(|deadline| deadline.until <= until);
-                let is_own = |deadline: &Deadline| deadline.dot.life() == self.me;
+                let is_own = |deadline: &Deadline| deadline.dot.incarnation() == self.me;
                 // One site is enough. The others wait whether it does its work.
                 let is_due =
                     self.format < TIMED || place.0 + PATIENCE <= until || object.deadlines.iter().any(is_own);
@@ -177,10 +177,10 @@ impl Store {
         let Some(keeps) = self.kept(object, since, until) else { return };
         let until = object.passed(until);
         let marks = object.deadlines.marks_after(until);
-        let marks = marks.map(|mark| (self.lives.id(mark.life()), mark.number())).collect();
+        let marks = marks.map(|mark| (self.incarnations.id(mark.incarnation()), mark.number())).collect();
         let (steps, scores) = {
-            let written = object.deadlines.written(&self.lives);
-            let is_old = |dot| self.lives.time(dot) >= since && written.at(dot) < until;
+            let written = object.deadlines.written(&self.incarnations);
+            let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
             (self.steps_with(object, is_old), self.steps_in_scores(Content::Object(object), is_old))
         };
         self.free_steps(key, &scores);
@@ -188,7 +188,7 @@ impl Store {
         self.change(&Change::Free { key, from: since, until, marks, steps, keeps });
     }
 
-    /// Returns the steps of other lives in the string and all fields, if `test` is true for the last one.
+    /// Returns the steps of other incarnations in the string and all fields, if `test` is true for the last one.
     fn steps_with(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedSteps {
         let mut steps = Vec::new();
         for part in std::iter::once(object).chain(object.expired.iter().map(|expired| &expired.content)) {
@@ -196,7 +196,7 @@ impl Store {
             let scalars = fields.map(|(name, scalar)| (Some(name), scalar));
             for (field, scalar) in std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(scalars) {
                 for (last, total) in scalar.steps_with(self.me, &test) {
-                    let last = (self.lives.id(last.life()), last.number());
+                    let last = (self.incarnations.id(last.incarnation()), last.number());
                     steps.push((field.map(<[u8]>::to_vec), last, total));
                 }
             }
@@ -207,8 +207,8 @@ impl Store {
     /// Returns the deadlines that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
     /// can be removed yet.
     fn kept(&self, object: &Object, since: u64, until: u64) -> Option<Vec<u64>> {
-        let (written, passed) = (object.deadlines.written(&self.lives), object.passed(until));
-        let is_new = |dot| self.lives.time(dot) >= since;
+        let (written, passed) = (object.deadlines.written(&self.incarnations), object.passed(until));
+        let is_new = |dot| self.incarnations.time(dot) >= since;
         let is_hidden = |dot| written.at(dot) < passed;
         let goes = |deadline: &Deadline| deadline.until <= until && is_new(deadline.dot);
         let finds = object.deadlines.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
@@ -224,7 +224,7 @@ impl Store {
     fn forget_times(&mut self, since: u64, until: u64) {
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_deadline());
-        self.lives.forget_times(needed.saturating_sub(TIMES));
+        self.incarnations.forget_times(needed.saturating_sub(TIMES));
     }
 }
 

@@ -14,9 +14,9 @@ use super::{Receipt, Store, Watched, note_watched};
 use crate::change::Change;
 use crate::content::Content;
 use crate::frame::{Frame, FrameError, Header, Parsed, header};
+use crate::incarnations::{Incarnation, Incarnations};
 use crate::keyspace::Keyspace;
 use crate::lean;
-use crate::lives::{Life, Lives};
 use crate::object::Object;
 use crate::remains::Remains;
 
@@ -29,7 +29,7 @@ pub(crate) struct Recent {
     frames: VecDeque<Frame>,
     size: usize,
     pub(super) most: usize,
-    /// For each life, the number up to which flushes have removed its changes.
+    /// For each incarnation, the number up to which flushes have removed its changes.
     removed: Vec<u64>,
     /// True if there is no other site that could flush.
     pub(super) is_unused: bool,
@@ -69,34 +69,34 @@ impl Recent {
         }
     }
 
-    /// Forgets what a flush has removed: the changes up to these numbers, by life.
-    fn remove(&mut self, seen: &[u64], lives: &Lives) {
+    /// Forgets what a flush has removed: the changes up to these numbers, by incarnation.
+    fn remove(&mut self, seen: &[u64], incarnations: &Incarnations) {
         self.removed.resize(self.removed.len().max(seen.len()), 0);
         for (removed, seen) in self.removed.iter_mut().zip(seen) {
             *removed = (*removed).max(*seen);
         }
         self.frames.retain(|frame| {
-            let life = lives.find(frame.life).map_or(usize::MAX, usize::from);
-            self.removed.get(life).is_none_or(|removed| frame.last > *removed)
+            let incarnation = incarnations.find(frame.incarnation).map_or(usize::MAX, usize::from);
+            self.removed.get(incarnation).is_none_or(|removed| frame.last > *removed)
         });
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
     /// Returns true if the frames contain all known changes that come after these numbers and are not removed.
-    fn has_all_since(&self, mut numbers: Vec<u64>, lives: &Lives) -> bool {
-        numbers.resize(lives.all_known().len(), 0);
+    fn has_all_since(&self, mut numbers: Vec<u64>, incarnations: &Incarnations) -> bool {
+        numbers.resize(incarnations.all_known().len(), 0);
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {
             *number = (*number).max(*removed);
         }
         for frame in &self.frames {
-            if let Some(life) = lives.find(frame.life)
-                && let number = &mut numbers[usize::from(life)]
+            if let Some(incarnation) = incarnations.find(frame.incarnation)
+                && let number = &mut numbers[usize::from(incarnation)]
                 && frame.first <= *number + 1
             {
                 *number = (*number).max(frame.last);
             }
         }
-        numbers.iter().zip(lives.all_known()).all(|(number, known)| number >= known)
+        numbers.iter().zip(incarnations.all_known()).all(|(number, known)| number >= known)
     }
 }
 
@@ -110,16 +110,18 @@ impl Store {
 
     /// Says which other members there are. What all of them had seen needs less memory.
     pub fn settle(&mut self, others: &[NodeName]) {
-        self.lives.settle(self.me, others, self.now);
+        self.incarnations.settle(self.me, others, self.now);
     }
 
-    /// Forgets the oldest frames that no flush of another site can need. `is_known_by_all` is called with a life and the
+    /// Forgets the oldest frames that no flush of another site can need. `is_known_by_all` is called with an incarnation and the
     /// number of its change: all sites must have the change, and this one everything that they did before they had it. A site
     /// that `is_alone` remembers no frames until the next call.
     pub fn forget_recent(&mut self, is_known_by_all: impl Fn(ReplicaId, u64) -> bool, is_alone: bool) {
         self.recent.is_unused = is_alone;
         let recent = &mut self.recent;
-        while let Some(oldest) = recent.frames.pop_front_if(|frame| is_known_by_all(frame.life, frame.last)) {
+        while let Some(oldest) =
+            recent.frames.pop_front_if(|frame| is_known_by_all(frame.incarnation, frame.last))
+        {
             recent.size -= oldest.bytes.len();
         }
         if recent.frames.is_empty() {
@@ -151,7 +153,7 @@ impl Store {
             // Pending steps disappear with their counters, and need no number.
             self.append(&Change::Flush);
             self.remove_all();
-            self.recent.remove(self.lives.all_known(), &self.lives);
+            self.recent.remove(self.incarnations.all_known(), &self.incarnations);
             for (key, since, until) in passed {
                 self.change(&Change::Deadline { key: Bytes::new(&key), since, until, keeps: Vec::new() });
             }
@@ -172,17 +174,18 @@ impl Store {
     }
 
     /// Returns true if the store can apply a flush with this header: it remembers everything that the author had not seen.
-    pub(super) fn can_flush(&self, life: Life, header: &Header) -> bool {
-        self.recent.has_all_since(self.seen_at(life, header), &self.lives)
+    pub(super) fn can_flush(&self, incarnation: Incarnation, header: &Header) -> bool {
+        self.recent.has_all_since(self.seen_at(incarnation, header), &self.incarnations)
     }
 
     /// Returns true for a frame whose changes the author of a flush had not seen.
     pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
         let parsed = header(flush).ok();
-        let seen = parsed.and_then(|(header, _)| Some(self.seen_at(self.lives.find(header.life)?, &header)));
+        let seen = parsed
+            .and_then(|(header, _)| Some(self.seen_at(self.incarnations.find(header.incarnation)?, &header)));
         move |frame| {
-            let life = self.lives.find(frame.life).map(usize::from);
-            life.zip(seen.as_ref()).is_some_and(|(life, seen)| frame.last > seen[life])
+            let incarnation = self.incarnations.find(frame.incarnation).map(usize::from);
+            incarnation.zip(seen.as_ref()).is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
         }
     }
 
@@ -204,26 +207,26 @@ impl Store {
         receipt
     }
 
-    /// Returns the changes that an author had seen when it made the frame with this header, by life.
-    fn seen_at(&self, life: Life, header: &Header) -> Vec<u64> {
-        let mut seen = self.lives.seen_by(life).to_vec();
-        seen.resize(self.lives.all_known().len(), 0);
+    /// Returns the changes that an author had seen when it made the frame with this header, by incarnation.
+    fn seen_at(&self, incarnation: Incarnation, header: &Header) -> Vec<u64> {
+        let mut seen = self.incarnations.seen_by(incarnation).to_vec();
+        seen.resize(self.incarnations.all_known().len(), 0);
         for (id, number) in &header.seen {
-            if let Some(life) = self.lives.find(*id) {
-                seen[usize::from(life)] = *number;
+            if let Some(incarnation) = self.incarnations.find(*id) {
+                seen[usize::from(incarnation)] = *number;
             }
         }
-        seen[usize::from(life)] = self.lives.known(life);
+        seen[usize::from(incarnation)] = self.incarnations.known(incarnation);
         seen
     }
 
-    /// Applies a flush of another site, which is the latest known change of `life`. Then applies everything again that the
+    /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies everything again that the
     /// author had not `seen`.
-    pub(super) fn flush_seen(&mut self, life: Life, number: u64, seen: &[u64]) {
+    pub(super) fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
-        seen.resize(self.lives.all_known().len(), 0);
-        seen[usize::from(life)] = number;
-        self.recent.remove(&seen, &self.lives);
+        seen.resize(self.incarnations.all_known().len(), 0);
+        seen[usize::from(incarnation)] = number;
+        self.recent.remove(&seen, &self.incarnations);
         let patched = self.recent_patches();
         self.remove_all();
         self.apply_again();
@@ -245,33 +248,35 @@ impl Store {
     /// it has no effect.
     fn apply_again(&mut self) {
         let frames = std::mem::take(&mut self.recent.frames);
-        let known = self.lives.all_known().to_vec();
+        let known = self.incarnations.all_known().to_vec();
         let mut rows = vec![Vec::new(); known.len()];
         // The order of arrival in a stream depends on what is known when an entry arrives.
         for frame in frames.iter().rev() {
-            if let Some(life) = self.lives.find(frame.life) {
-                self.lives.set_known(life, frame.first - 1);
+            if let Some(incarnation) = self.incarnations.find(frame.incarnation) {
+                self.incarnations.set_known(incarnation, frame.first - 1);
             }
         }
         for frame in &frames {
-            let (Ok(parsed), Some(life)) = (Parsed::parse(&frame.bytes), self.lives.find(frame.life)) else {
+            let (Ok(parsed), Some(incarnation)) =
+                (Parsed::parse(&frame.bytes), self.incarnations.find(frame.incarnation))
+            else {
                 continue;
             };
-            let row: &mut Vec<u64> = &mut rows[usize::from(life)];
-            row.resize(self.lives.all_known().len(), 0);
+            let row: &mut Vec<u64> = &mut rows[usize::from(incarnation)];
+            row.resize(self.incarnations.all_known().len(), 0);
             for (id, number) in &parsed.header.seen {
-                if let Some(life) = self.lives.find(*id) {
-                    row[usize::from(life)] = *number;
+                if let Some(incarnation) = self.incarnations.find(*id) {
+                    row[usize::from(incarnation)] = *number;
                 }
             }
-            if life == self.me {
+            if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
                 self.leftovers.extend(parsed.changes.iter().map(|change| change.key().to_vec()));
             }
-            self.apply(parsed, life, row, true);
-            self.lives.set_known(life, frame.last);
+            self.apply(parsed, incarnation, row, true);
+            self.incarnations.set_known(incarnation, frame.last);
         }
-        (0..).zip(known).for_each(|(life, number)| self.lives.set_known(life, number));
+        (0..).zip(known).for_each(|(incarnation, number)| self.incarnations.set_known(incarnation, number));
         self.recent.frames = frames;
     }
 

@@ -1,4 +1,4 @@
-//! Folds the steps of a site's earlier lives, so that restarts do not make counters grow.
+//! Folds the steps of a site's earlier incarnations, so that restarts do not make counters grow.
 
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde_bytes::Bytes;
@@ -7,12 +7,12 @@ use smallvec::SmallVec;
 use super::Store;
 use crate::change::{Change, SeenSum, Target};
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::scalar::Scalar;
 use crate::types::{AnyChange, Ids, ScoreChange, Scores};
 
-/// The sum of several ended lives.
+/// The sum of several ended incarnations.
 struct Folded {
     last: (ReplicaId, u64),
     total: Number,
@@ -20,13 +20,13 @@ struct Folded {
 }
 
 impl Store {
-    /// Lets this site fold steps of its earlier lives, so that restarts do not make counters grow. Every member must have
+    /// Lets this site fold steps of its earlier incarnations, so that restarts do not make counters grow. Every member must have
     /// all changes of `known_by_all`, and this store must have had everything that the members had by then.
-    pub fn fold_earlier_lives(&mut self, known_by_all: &VersionVector) {
-        self.known_by_all = self.lives.ids().iter().map(|id| known_by_all.of(*id)).collect();
+    pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
+        self.known_by_all = self.incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
     }
 
-    /// Prepares for a step of a counter: folds the steps of earlier lives, if there are several parts.
+    /// Prepares for a step of a counter: folds the steps of earlier incarnations, if there are several parts.
     pub(super) fn fold(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
@@ -65,26 +65,32 @@ impl Store {
     /// Returns the sum that can replace several parts of a counter.
     fn folded(&self, scalar: &Scalar) -> Option<Folded> {
         let is_foldable = |dot: Dot| {
-            let life = dot.life();
-            life != self.me
-                && self.lives.are_of_one_site(life, self.me)
-                && self.known_by_all.get(usize::from(life)).is_some_and(|number| dot.number() <= *number)
-                && self.lives.is_inherited(dot)
+            let incarnation = dot.incarnation();
+            incarnation != self.me
+                && self.incarnations.are_of_one_site(incarnation, self.me)
+                && self
+                    .known_by_all
+                    .get(usize::from(incarnation))
+                    .is_some_and(|number| dot.number() <= *number)
+                && self.incarnations.is_inherited(dot)
         };
         let parts: SmallVec<[(Dot, Number); 4]> =
             scalar.parts().filter(|(last, _)| is_foldable(*last)).collect();
         let is_latest = |dot: Dot| {
-            let mut others = parts.iter().map(|(other, _)| other.life());
-            others.all(|other| other == dot.life() || self.lives.seen_of(dot.life(), other) > 0)
+            let mut others = parts.iter().map(|(other, _)| other.incarnation());
+            others.all(|other| {
+                other == dot.incarnation() || self.incarnations.seen_of(dot.incarnation(), other) > 0
+            })
         };
         let latest = parts.iter().map(|(last, _)| *last).filter(|last| is_latest(*last));
         let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
         let total = parts.iter().fold(Number::ZERO, |sum, (_, part)| sum.plus(part)).fitted(self.format);
         let steps = parts
             .iter()
-            .filter_map(|(last, _)| scalar.steps_of(last.life()).filter(|steps| steps.last == *last));
-        let sums = steps.map(|steps| SeenSum { life: steps.last.life(), total: steps.total.clone() });
+            .filter_map(|(last, _)| scalar.steps_of(last.incarnation()).filter(|steps| steps.last == *last));
+        let sums =
+            steps.map(|steps| SeenSum { incarnation: steps.last.incarnation(), total: steps.total.clone() });
         let seen = sums.map(|sum| self.named(sum)).collect();
-        Some(Folded { last: (self.lives.id(last.life()), last.number()), total, seen })
+        Some(Folded { last: (self.incarnations.id(last.incarnation()), last.number()), total, seen })
     }
 }

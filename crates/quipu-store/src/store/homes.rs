@@ -48,7 +48,7 @@ pub struct Home {
 pub(crate) struct Decisions {
     /// The homes by prefix.
     homes: BTreeMap<Vec<u8>, Home>,
-    /// The results by the life that asked.
+    /// The results by the incarnation that asked.
     results: BTreeMap<ReplicaId, Results>,
     /// The removals of homes by prefix. They win over concurrent moves with a lower epoch.
     #[serde(skip)]
@@ -61,7 +61,7 @@ pub(crate) struct Decisions {
     /// True if this site is a home.
     #[serde(skip)]
     has_own: bool,
-    /// New results of this life's requests.
+    /// New results of this incarnation's requests.
     #[serde(skip)]
     new: Vec<(u64, Vec<u8>)>,
     /// True if another site is a home.
@@ -87,7 +87,7 @@ pub enum Forced {
     Here,
 }
 
-/// The results of one life's requests.
+/// The results of one incarnation's requests.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Results {
     /// No request before this number is open.
@@ -124,20 +124,20 @@ impl Decisions {
     pub(super) fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
-            Change::Series { life, from, token } => {
-                self.fences.add(*life, *from, *token);
-                if life.node == me.node && *life != me {
+            Change::Series { incarnation, from, token } => {
+                self.fences.add(*incarnation, *from, *token);
+                if incarnation.node == me.node && *incarnation != me {
                     self.fences.inherit();
-                } else if !self.homes.values().any(|home| home.site == life.node.as_str()) {
+                } else if !self.homes.values().any(|home| home.site == incarnation.node.as_str()) {
                     // A site that was replaced by force has gone on deciding.
                     self.fences.doubt(Doubt::LostTail);
                 }
             }
-            Change::Result { life, number, before, reply } => {
-                // Requests of earlier lives are never repeated.
-                self.results.retain(|known, _| known.node != life.node || known == life);
-                self.results.entry(*life).or_default().add(*number, *before);
-                if *life == me {
+            Change::Result { incarnation, number, before, reply } => {
+                // Requests of earlier incarnations are never repeated.
+                self.results.retain(|known, _| known.node != incarnation.node || known == incarnation);
+                self.results.entry(*incarnation).or_default().add(*number, *before);
+                if *incarnation == me {
                     self.new.push((*number, reply.to_vec()));
                 }
             }
@@ -172,8 +172,8 @@ impl Decisions {
             self.note_home(prefix, home, SERIES, me);
         }
         self.fences.merge(other.fences);
-        for (life, results) in other.results {
-            let known = self.results.entry(life).or_default();
+        for (incarnation, results) in other.results {
+            let known = self.results.entry(incarnation).or_default();
             known.before = known.before.max(results.before);
             results
                 .answered
@@ -260,8 +260,10 @@ impl Store {
     }
 
     /// Returns true if the store knows a change.
-    pub fn knows_change(&self, (life, number): (ReplicaId, u64)) -> bool {
-        self.lives.find(life).is_some_and(|life| self.lives.known(life) >= number)
+    pub fn knows_change(&self, (incarnation, number): (ReplicaId, u64)) -> bool {
+        self.incarnations
+            .find(incarnation)
+            .is_some_and(|incarnation| self.incarnations.known(incarnation) >= number)
     }
 
     /// Returns true if some keys have a home of their own. It runs all commands on them.
@@ -356,22 +358,22 @@ impl Store {
         site == self.id().node.as_str() || self.decisions.linked.contains(site)
     }
 
-    /// Returns true if the request of a life has a result, or needs none any more.
-    pub fn is_answered(&self, life: ReplicaId, number: u64) -> bool {
-        self.decisions.results.get(&life).is_some_and(|results| results.has(number))
+    /// Returns true if the request of an incarnation has a result, or needs none any more.
+    pub fn is_answered(&self, incarnation: ReplicaId, number: u64) -> bool {
+        self.decisions.results.get(&incarnation).is_some_and(|results| results.has(number))
     }
 
-    /// Adds the result of a request. The life that asked has the results of all its requests before the number `before`.
-    pub fn answer(&mut self, life: ReplicaId, number: u64, before: u64, reply: &[u8]) {
-        self.decide(&Change::Result { life, number, before, reply: Bytes::new(reply) });
+    /// Adds the result of a request. The incarnation that asked has the results of all its requests before the number `before`.
+    pub fn answer(&mut self, incarnation: ReplicaId, number: u64, before: u64, reply: &[u8]) {
+        self.decide(&Change::Result { incarnation, number, before, reply: Bytes::new(reply) });
     }
 
-    /// Takes the new results of this life's requests, each with its number.
+    /// Takes the new results of this incarnation's requests, each with its number.
     pub fn take_results(&mut self) -> Vec<(u64, Vec<u8>)> {
         std::mem::take(&mut self.decisions.new)
     }
 
-    /// Returns true if there are new results of this life's requests.
+    /// Returns true if there are new results of this incarnation's requests.
     pub const fn has_results(&self) -> bool {
         !self.decisions.new.is_empty()
     }

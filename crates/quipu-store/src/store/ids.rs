@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use crate::change::{Change, Target};
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::object::Object;
 use crate::types::{AnyChange, Digest, IdChange};
@@ -43,14 +43,14 @@ impl Store {
     /// Forgets some ids whose time is over. All `others`, the members, must have the changes of `known_by_all`, and this store
     /// everything that they had by then. While a site can return that was forgotten, it must have said itself what it has seen.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
-        let (lives, time) = (&self.lives, self.id_time);
-        let others_may_return = lives.others_may_return(self.me, others, self.now);
-        let known: Vec<u64> = lives.ids().iter().map(|id| known_by_all.of(*id)).collect();
+        let (incarnations, time) = (&self.incarnations, self.id_time);
+        let others_may_return = incarnations.others_may_return(self.me, others, self.now);
+        let known: Vec<u64> = incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
         let is_known =
-            |dot: Dot| known.get(usize::from(dot.life())).is_some_and(|known| dot.number() <= *known);
+            |dot: Dot| known.get(usize::from(dot.incarnation())).is_some_and(|known| dot.number() <= *known);
         let is_over = |dot: Dot| {
-            lives.time(dot).saturating_add(time) <= self.now
-                && (!others_may_return && is_known(dot) || lives.settled().has(dot))
+            incarnations.time(dot).saturating_add(time) <= self.now
+                && (!others_may_return && is_known(dot) || incarnations.settled().has(dot))
         };
         self.keys.forget_ids(time, &is_over);
     }

@@ -43,9 +43,9 @@ impl Store {
         self.keys.content(key).and_then(Content::part)
     }
 
-    /// Returns the mark of this life, and the least number of its next change.
+    /// Returns the mark of this incarnation, and the least number of its next change.
     fn next_step(&self) -> (u32, i64) {
-        (mark_of(self.id()), (self.lives.known(self.me) + 1).cast_signed())
+        (mark_of(self.id()), (self.incarnations.known(self.me) + 1).cast_signed())
     }
 }
 

@@ -12,9 +12,9 @@ impl Store {
     /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
-        for (id, number) in header.seen.iter().copied().chain([(header.life, header.first - 1)]) {
-            let life = self.lives.index_of(id);
-            self.lives.set_known(life, self.lives.known(life).max(number));
+        for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
+            let incarnation = self.incarnations.index_of(id);
+            self.incarnations.set_known(incarnation, self.incarnations.known(incarnation).max(number));
         }
         self.receive(frame)
     }

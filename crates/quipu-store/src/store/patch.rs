@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use super::{Store, borrowed};
 use crate::change::{Base, Change};
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::object::Object;
 use crate::scalar::Scalar;
 use crate::value::GAP;
@@ -60,10 +60,10 @@ impl Store {
     /// Returns the value that readers of a string see. Returns `None` for a counter.
     fn base_of(&self, key: &[u8]) -> Option<Base> {
         let Some(content) = self.get(key) else { return Some(Base::Empty) };
-        let dot = content.object()?.scalar.base(&self.lives)?;
-        Some(match dot.life() {
-            life if life == self.me => Base::Own(dot.number()),
-            life => Base::Other(self.lives.id(life), dot.number()),
+        let dot = content.object()?.scalar.base(&self.incarnations)?;
+        Some(match dot.incarnation() {
+            incarnation if incarnation == self.me => Base::Own(dot.number()),
+            incarnation => Base::Other(self.incarnations.id(incarnation), dot.number()),
         })
     }
 
@@ -81,7 +81,7 @@ impl Store {
         let mut missing = std::mem::take(&mut self.missing);
         let author = |key: &Vec<u8>| {
             let dot = self.strings_of(key).find_map(|scalar| scalar.missing().next())?;
-            Some((key.clone(), self.lives.id(dot.life()).node))
+            Some((key.clone(), self.incarnations.id(dot.incarnation()).node))
         };
         let found: Vec<_> = missing.iter().filter_map(author).collect();
         missing.retain(|key| found.binary_search_by(|(found, _)| found.cmp(key)).is_ok());
@@ -102,7 +102,7 @@ impl Store {
         let shown = self.string(key).ok().flatten().unwrap_or_default().into_owned();
         let missing: Vec<Dot> = self.strings_of(key).flat_map(Scalar::missing).collect();
         for dot in missing {
-            let of = (self.lives.id(dot.life()), dot.number());
+            let of = (self.incarnations.id(dot.incarnation()), dot.number());
             self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&shown) });
         }
     }
@@ -110,16 +110,18 @@ impl Store {
     /// Returns the values of a key that no frame has, each with the change that made it.
     pub(super) fn patched(&self, key: &[u8]) -> Vec<Patched> {
         let patched = self.strings_of(key).flat_map(Scalar::patched);
-        patched.map(|(dot, value)| ((self.lives.id(dot.life()), dot.number()), value.to_vec())).collect()
+        patched
+            .map(|(dot, value)| ((self.incarnations.id(dot.incarnation()), dot.number()), value.to_vec()))
+            .collect()
     }
 
     /// Sets missing values of a key. An earlier content of this site had them.
     pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
-        let lives = &self.lives;
-        let values = values
-            .into_iter()
-            .filter_map(|((life, number), value)| Some((Dot::new(lives.find(life)?, number), value)));
+        let incarnations = &self.incarnations;
+        let values = values.into_iter().filter_map(|((incarnation, number), value)| {
+            Some((Dot::new(incarnations.find(incarnation)?, number), value))
+        });
         self.keys.restore(key, |object| {
             for (dot, value) in values {
                 let lacks = |scalar: &&mut Scalar| scalar.missing().any(|missing| missing == dot);

@@ -112,7 +112,9 @@ impl Store {
         let (mut due, mut examined) = (Vec::new(), 0);
         for (place, name, object) in self.keys.hiding(0, after, NEVER).take(most) {
             let mut held = object.deadlines.iter().filter(|deadline| deadline.until == place.0);
-            if held.all(|deadline| self.releases_for(self.lives.id(deadline.dot.life()).node.as_str())) {
+            if held.all(|deadline| {
+                self.releases_for(self.incarnations.id(deadline.dot.incarnation()).node.as_str())
+            }) {
                 due.push((name.to_vec(), real_deadline(place.0)));
             }
             (self.replay.cursor, examined) = (Some(place), examined + 1);

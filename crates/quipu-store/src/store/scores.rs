@@ -1,6 +1,6 @@
 //! Writing sorted sets.
 //!
-//! A change that replaces or removes members does not list the steps of other lives in them. A change before it removes these
+//! A change that replaces or removes members does not list the steps of other incarnations in them. A change before it removes these
 //! steps, if there are any.
 
 use std::borrow::Cow;
@@ -11,7 +11,7 @@ use super::expiry::OwnedSteps;
 use super::{Store, note_watched};
 use crate::change::Change;
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::scalar::{Rule, Scalar};
 use crate::types::{AnyChange, ScoreChange, Scores};
@@ -53,7 +53,7 @@ impl Store {
         self.change(&part(key, ScoreChange::Step { member: Bytes::new(member), total, by }));
     }
 
-    /// Removes the steps of other lives in some members.
+    /// Removes the steps of other incarnations in some members.
     fn free_members<'a>(&mut self, key: &[u8], members: impl Iterator<Item = &'a [u8]>) {
         let Some(content) = self.keys.content(key) else { return };
         let named = members.flat_map(|member| sets(content).filter_map(move |set| set.stepped_at(member)));
@@ -61,14 +61,14 @@ impl Store {
         self.free_steps(key, &steps);
     }
 
-    /// Removes the steps of other lives in all members of a sorted set, before the whole key is removed.
+    /// Removes the steps of other incarnations in all members of a sorted set, before the whole key is removed.
     pub(super) fn free_scores(&mut self, key: &[u8]) {
         let Some(content) = self.keys.content(key) else { return };
         let steps = self.steps_in_scores(content, |_| true);
         self.free_steps(key, &steps);
     }
 
-    /// Returns the steps of other lives in members, if `test` is true for the last one.
+    /// Returns the steps of other incarnations in members, if `test` is true for the last one.
     fn steps_of_scores<'a>(
         &self,
         members: impl Iterator<Item = (&'a [u8], Cow<'a, Scalar>)>,
@@ -77,7 +77,11 @@ impl Store {
         let mut steps = Vec::new();
         for (member, scalar) in members {
             for (last, total) in scalar.steps_with(self.me, &test) {
-                steps.push((Some(member.to_vec()), (self.lives.id(last.life()), last.number()), total));
+                steps.push((
+                    Some(member.to_vec()),
+                    (self.incarnations.id(last.incarnation()), last.number()),
+                    total,
+                ));
             }
         }
         steps

@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 use super::{Store, note_watched};
 use crate::change::Change;
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::types::Members;
 
 impl Store {
@@ -33,7 +33,7 @@ impl Store {
         let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
         let name = |dot: Dot| {
             let number = std::num::NonZeroU64::new(dot.number())?;
-            Some(quipu_crdt::Dot::new(self.lives.id(dot.life()), number))
+            Some(quipu_crdt::Dot::new(self.incarnations.id(dot.incarnation()), number))
         };
         dots.into_iter().filter_map(name).collect()
     }

@@ -92,8 +92,12 @@ impl Store {
 
     /// Returns the fields of the reserved key that begin with a prefix, with their values.
     pub fn reserved_fields(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let pairs =
-            self.fields(RESERVED).ok().flatten().into_iter().flat_map(|fields| fields.pairs(&self.lives));
+        let pairs = self
+            .fields(RESERVED)
+            .ok()
+            .flatten()
+            .into_iter()
+            .flat_map(|fields| fields.pairs(&self.incarnations));
         pairs
             .filter(|(name, _)| name.starts_with(prefix))
             .map(|(name, value)| (name.to_vec(), value.to_vec()))

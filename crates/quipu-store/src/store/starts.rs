@@ -1,4 +1,4 @@
-//! The limit on the starts of sites. Each start is a life, and none is ever removed.
+//! The limit on the starts of sites. Each start is an incarnation, and none is ever removed.
 
 use super::Store;
 
@@ -11,7 +11,7 @@ const WARN_STARTS: usize = 5_000;
 impl Store {
     /// Returns the number of starts of all sites that this store knows.
     pub fn starts(&self) -> usize {
-        self.lives.ids().len()
+        self.incarnations.ids().len()
     }
 
     /// Returns a warning for the operator if the number of starts is high.
@@ -45,7 +45,7 @@ mod tests {
 
     fn add_starts(store: &mut Store, until: usize) {
         for number in store.starts()..until {
-            store.lives.index_of(ReplicaId::new(NodeName::new("oslo"), number as u64));
+            store.incarnations.index_of(ReplicaId::new(NodeName::new("oslo"), number as u64));
         }
     }
 

@@ -113,7 +113,7 @@ impl Stock {
 
 impl Store {
     /// Sets the numbers of this site's data folder, and of those that it has replaced. The site must know every sale from the parts of
-    /// these folders, and no other site may use them. Without this call, each life has a new folder.
+    /// these folders, and no other site may use them. Without this call, each incarnation has a new folder.
     pub fn set_folders(&mut self, numbers: Vec<u64>) {
         self.folders.own = numbers;
     }
@@ -270,7 +270,9 @@ impl Store {
     /// Reads the fields of a stock. Without the key there are none.
     fn parts(&self, name: &[u8]) -> Result<Parts, Failure> {
         let (mut generations, mut valid) = (Vec::new(), Vec::new());
-        for (field, value) in self.fields(name)?.into_iter().flat_map(|fields| fields.pairs(&self.lives)) {
+        for (field, value) in
+            self.fields(name)?.into_iter().flat_map(|fields| fields.pairs(&self.incarnations))
+        {
             let field = std::str::from_utf8(field).map_err(|_| Failure::WRONG_TYPE)?;
             if beginning_of(field).is_some() {
                 generations.push(field.to_owned());
@@ -311,8 +313,12 @@ impl Store {
 
     /// Returns the names of the other members and of all linked sites.
     fn other_sites(&self) -> impl Iterator<Item = String> {
-        let members =
-            self.fields(RESERVED).ok().flatten().into_iter().flat_map(|fields| fields.pairs(&self.lives));
+        let members = self
+            .fields(RESERVED)
+            .ok()
+            .flatten()
+            .into_iter()
+            .flat_map(|fields| fields.pairs(&self.incarnations));
         let members = members.filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));
         let is_other =
             |site: &String| !site.is_empty() && !site.starts_with('\0') && site != self.id().node.as_str();

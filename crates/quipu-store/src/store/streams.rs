@@ -50,9 +50,9 @@ impl Store {
         stream.map_or((0, 0), |stream| (stream.len(), stream.count_consumers()))
     }
 
-    /// Returns the number of this life's latest change.
+    /// Returns the number of this incarnation's latest change.
     pub(crate) fn last_number(&self) -> u64 {
-        self.lives.known(self.me)
+        self.incarnations.known(self.me)
     }
 
     fn change_stream(&mut self, key: &[u8], change: StreamChange<'_>) {
@@ -62,7 +62,8 @@ impl Store {
     /// Returns the mark of this site in the ids that it chooses, or 0 if it knows no other site.
     pub(crate) fn mark_of_ids(&self) -> u64 {
         let me = self.id().node;
-        let is_alone = self.lives.settled().is_all() || self.lives.ids().iter().all(|id| id.node == me);
+        let is_alone =
+            self.incarnations.settled().is_all() || self.incarnations.ids().iter().all(|id| id.node == me);
         if is_alone { 0 } else { site_mark(me) }
     }
 }

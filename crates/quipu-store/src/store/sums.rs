@@ -1,4 +1,4 @@
-//! The steps of other lives that a removal takes: their sums at that time.
+//! The steps of other incarnations that a removal takes: their sums at that time.
 
 use std::borrow::Cow;
 
@@ -17,8 +17,8 @@ use crate::types::Fields;
 pub(super) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 
 impl Store {
-    /// Returns the steps of other lives in the string and all fields of a key, which is to be removed. Of several sums of one
-    /// life, the latest is the first. Those in a sorted set are removed at once.
+    /// Returns the steps of other incarnations in the string and all fields of a key, which is to be removed. Of several sums of one
+    /// incarnation, the latest is the first. Those in a sorted set are removed at once.
     pub(super) fn steps_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_scores(key);
         match self.keys.content(key) {
@@ -49,12 +49,13 @@ impl Store {
 
     /// Returns the same for a counter without an object.
     fn plain_steps(&self, tallies: &[Packed]) -> OwnedSums {
-        let others = tallies.iter().filter(|tally| tally.life() != self.me && !tally.is_folded());
-        let sums = others.map(|tally| SeenSum { life: tally.life(), total: Number::from(tally.total()) });
+        let others = tallies.iter().filter(|tally| tally.incarnation() != self.me && !tally.is_folded());
+        let sums = others
+            .map(|tally| SeenSum { incarnation: tally.incarnation(), total: Number::from(tally.total()) });
         sums.map(|sum| (None, self.named(sum))).collect()
     }
 
-    /// Returns the steps of other lives in a field of a hash.
+    /// Returns the steps of other incarnations in a field of a hash.
     pub(super) fn steps_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
         let (content, at) = (self.keys.content(key), Target::field(key, field));
         let expired = content.and_then(Content::object).and_then(|object| object.expired.as_ref());
@@ -64,8 +65,8 @@ impl Store {
         sums.map(|sum| (None, self.named(sum))).collect()
     }
 
-    pub(super) fn named(&self, SeenSum { life, total }: SeenSum) -> SeenSum<ReplicaId> {
-        SeenSum { life: self.lives.id(life), total }
+    pub(super) fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
+        SeenSum { incarnation: self.incarnations.id(incarnation), total }
     }
 }
 

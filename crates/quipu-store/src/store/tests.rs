@@ -378,9 +378,9 @@ fn a_copy_of_large_keys_consists_of_small_pieces() {
     assert_eq!(copy.dump(), store.dump());
 }
 
-/// Starts a site again: a new life, with the frames of the earlier ones.
-fn restart(log: &[Vec<u8>], life: u64) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), life), life);
+/// Starts a site again: a new incarnation, with the frames of the earlier ones.
+fn restart(log: &[Vec<u8>], incarnation: u64) -> Store {
+    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), incarnation), incarnation);
     for frame in log {
         assert_eq!(store.receive(frame), Ok(Receipt::Applied));
     }
@@ -400,7 +400,8 @@ fn a_clock_that_was_wrong_can_be_corrected() {
 
 #[test]
 fn a_site_that_is_filled_keeps_its_own_clock() {
-    let [mut ahead, mut old] = [1, 2].map(|life| Store::new(ReplicaId::new(NodeName::new("s"), life), 7));
+    let [mut ahead, mut old] =
+        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
     ahead.set_time(1_030_000);
     old.set_time(1_000_000);
     let mut new = Store::restore(old.id(), 7, &ahead.copy_head()).unwrap();
@@ -410,7 +411,8 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
 
 #[test]
 fn many_changes_of_one_command_become_several_frames() {
-    let [mut store, mut other] = [1, 2].map(|life| Store::new(ReplicaId::new(NodeName::new("s"), life), 7));
+    let [mut store, mut other] =
+        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
     let name = "x".repeat(FRAME / 10);
     (0..30).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} v")));
     call(&mut store, "FLUSHALL");

@@ -6,7 +6,7 @@ use super::{FRAME, Store, borrowed, note_watched};
 use crate::change::{Change, Target};
 use crate::content::Content;
 use crate::deadlines::NEVER;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::scalar::Digit;
 
 impl Store {
@@ -74,8 +74,8 @@ impl Store {
     /// are like that. Returns false otherwise.
     fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
-        let dot = Dot::new(self.me, self.lives.known(self.me) + 1);
-        let since = if self.lives.time(dot) == 0 { 0 } else { self.now };
+        let dot = Dot::new(self.me, self.incarnations.known(self.me) + 1);
+        let since = if self.incarnations.time(dot) == 0 { 0 } else { self.now };
         if !self.keys.overwrite(key, value, dot, self.now, since) {
             return false;
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! length of the origin | origin | entry | entry | …
-//! origin: life | number | time                          those of the first entry
+//! origin: incarnation | number | time                          those of the first entry
 //! entry:  length of the name and form | length of the value | name | value
 //! ```
 //!
@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use std::ops::Range;
 
 use super::COPIED;
-use crate::lives::{Dot, Life};
+use crate::incarnations::{Dot, Incarnation};
 use crate::steps::{folded, unfolded, write};
 
 /// Most entries of a part that is stored in one block.
@@ -290,8 +290,8 @@ impl<V: Packed> Block<V> {
 
     pub(crate) fn origin(&self) -> Origin {
         let mut bytes = &self.bytes[1..];
-        let (life, number) = (take_life(&mut bytes), take(&mut bytes));
-        Origin { dot: Dot::new(life, number), time: take(&mut bytes) }
+        let (incarnation, number) = (take_incarnation(&mut bytes), take(&mut bytes));
+        Origin { dot: Dot::new(incarnation, number), time: take(&mut bytes) }
     }
 }
 
@@ -300,36 +300,36 @@ impl Origin {
     fn encoded(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(24);
         bytes.push(0);
-        for number in [self.dot.life().into(), self.dot.number(), self.time] {
+        for number in [self.dot.incarnation().into(), self.dot.number(), self.time] {
             write(&mut bytes, number);
         }
         bytes[0] = u8::try_from(bytes.len() - 1).expect("three numbers have at most 30 bytes");
         bytes
     }
 
-    /// Encodes the number of a change of the same life.
+    /// Encodes the number of a change of the same incarnation.
     pub(crate) fn pack_number(&self, dot: Dot, bytes: &mut Vec<u8>) {
         write(bytes, folded(dot.number().cast_signed() - self.dot.number().cast_signed()));
     }
 
     /// Encodes a change.
     pub(crate) fn pack(&self, dot: Dot, bytes: &mut Vec<u8>) {
-        write(bytes, dot.life().into());
+        write(bytes, dot.incarnation().into());
         self.pack_number(dot, bytes);
     }
 
-    /// Takes a change of the same life.
+    /// Takes a change of the same incarnation.
     pub(crate) fn take_number(&self, bytes: &mut &[u8]) -> Dot {
-        self.take_number_of(self.dot.life(), bytes)
+        self.take_number_of(self.dot.incarnation(), bytes)
     }
 
     /// Takes a change.
     pub(crate) fn take(&self, bytes: &mut &[u8]) -> Dot {
-        self.take_number_of(take_life(bytes), bytes)
+        self.take_number_of(take_incarnation(bytes), bytes)
     }
 
-    fn take_number_of(&self, life: Life, bytes: &mut &[u8]) -> Dot {
-        Dot::new(life, self.dot.number().wrapping_add_signed(unfolded(take(bytes))))
+    fn take_number_of(&self, incarnation: Incarnation, bytes: &mut &[u8]) -> Dot {
+        Dot::new(incarnation, self.dot.number().wrapping_add_signed(unfolded(take(bytes))))
     }
 }
 
@@ -365,6 +365,6 @@ fn take_length(bytes: &mut &[u8]) -> usize {
     usize::try_from(take(bytes)).unwrap_or(usize::MAX)
 }
 
-fn take_life(bytes: &mut &[u8]) -> Life {
-    Life::try_from(take(bytes)).unwrap_or(Life::MAX)
+fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {
+    Incarnation::try_from(take(bytes)).unwrap_or(Incarnation::MAX)
 }

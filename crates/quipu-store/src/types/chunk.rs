@@ -17,8 +17,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
+use crate::incarnations::{Dot, Incarnation};
 use crate::lean;
-use crate::lives::{Dot, Life};
 use crate::steps::{read, write};
 
 /// The position of an element with one value, as nearly all are.
@@ -38,10 +38,10 @@ pub(crate) trait Spot: Copy + Debug + PartialEq {
     fn change(&self) -> (u64, u64);
 
     /// Appends the difference to the previous elements. Returns one of the forms 0 to 4.
-    fn pack(self, life: Life, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8;
+    fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8;
 
     /// Takes what [`Spot::pack`] encoded, or returns `None` for invalid bytes.
-    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Life, Self)>;
+    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)>;
 }
 
 /// The form of an element whose value is a [`Place`].
@@ -57,8 +57,8 @@ const SMALL: usize = 512;
 /// An element of a chunk.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element<'a, S> {
-    /// An element with one value. The life made the change.
-    Plain { life: Life, spot: S, value: &'a [u8] },
+    /// An element with one value. The incarnation made the change.
+    Plain { incarnation: Incarnation, spot: S, value: &'a [u8] },
     /// Any other one: an encoded [`Place`].
     Other(Cow<'a, [u8]>),
 }
@@ -91,7 +91,7 @@ impl<'a, S: Spot> Element<'a, S> {
     /// Returns the element with one value.
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
-            Some(spot) => Self::Plain { life: write.dot.life(), spot, value: write.value },
+            Some(spot) => Self::Plain { incarnation: write.dot.incarnation(), spot, value: write.value },
             None => Element::of_place(&Place { at, shown: write, others: Vec::new() }),
         }
     }
@@ -104,12 +104,12 @@ impl<'a, S: Spot> Element<'a, S> {
         }
     }
 
-    /// Returns the same element in a store with other indexes of lives, unless the bytes are damaged.
+    /// Returns the same element in a store with other indexes of incarnations, unless the bytes are damaged.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
-            Self::Plain { life, spot, value } => {
-                let life = name(Dot::new(life, 1)).life();
-                Some(Self::Plain { life, spot, value })
+            Self::Plain { incarnation, spot, value } => {
+                let incarnation = name(Dot::new(incarnation, 1)).incarnation();
+                Some(Self::Plain { incarnation, spot, value })
             }
             Self::Other(place) => {
                 let mut place: Place<'_, S::Position> = postcard::from_bytes(&place).ok()?;
@@ -145,9 +145,9 @@ impl<'a, S: Spot> Element<'a, S> {
     /// Returns all values.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
         let (shown, others) = match self {
-            Self::Plain { life, spot, value } => {
+            Self::Plain { incarnation, spot, value } => {
                 let (number, time) = spot.change();
-                let dot = Dot::new(*life, number.clamp(1, Dot::PENDING));
+                let dot = Dot::new(*incarnation, number.clamp(1, Dot::PENDING));
                 (Write { time, value: Bytes::new(value), dot }, Vec::new())
             }
             Self::Other(place) => {
@@ -238,7 +238,7 @@ impl<'a, S: Spot> Iterator for Elements<'a, S> {
         let (value, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
         Some(match spot {
-            Some((life, spot)) => Element::Plain { life, spot, value },
+            Some((incarnation, spot)) => Element::Plain { incarnation, spot, value },
             None => Element::Other(Cow::Borrowed(value)),
         })
     }
@@ -276,8 +276,8 @@ impl<S: Spot> Writer<S> {
         if short == LONG {
             write(&mut self.bytes, (length - usize::from(LONG)) as u64);
         }
-        self.bytes[head] |= if let Element::Plain { life, spot, .. } = element {
-            spot.pack(*life, &mut self.last, &mut self.bytes)
+        self.bytes[head] |= if let Element::Plain { incarnation, spot, .. } = element {
+            spot.pack(*incarnation, &mut self.last, &mut self.bytes)
         } else {
             self.last = S::Last::default();
             PLACE
@@ -328,14 +328,16 @@ mod tests {
 
     fn elements(rng: &mut fastrand::Rng, count: usize) -> Vec<Element<'static, Step>> {
         let mut step = Step { time: -9, author: 1, number: 1, index: 0 };
-        let mut life = 0;
+        let mut incarnation = 0;
         let elements = (0..count).map(|_| {
             match rng.u8(0..6) {
                 0 => step.index += 1,
                 1 => (step.number, step.index) = (step.number + 1, 0),
                 2 => (step.number, step.index, step.time) = (step.number + 1, 0, step.time + 300),
                 3 => (step.number, step.index, step.time) = (step.number - 70, 0, step.time + 1),
-                4 => (life, step.author, step.index, step.time) = (1 - life, 7, 5, step.time + 1),
+                4 => {
+                    (incarnation, step.author, step.index, step.time) = (1 - incarnation, 7, 5, step.time + 1)
+                }
                 _ => {
                     let write = |time| Write { time, value: Bytes::new(b"set"), dot: Dot::new(1, time + 1) };
                     step.time += 1;
@@ -344,7 +346,7 @@ mod tests {
                 }
             }
             let value = &[b'x'; 300][..*rng.choice(&[0, 5, 30, 31, 32, 300]).unwrap()];
-            Element::Plain { life, spot: step, value }
+            Element::Plain { incarnation, spot: step, value }
         });
         elements.collect()
     }
@@ -372,7 +374,11 @@ mod tests {
         let mut chunk = Vec::new();
         let step = |number| Step { time: number / 3, author: 1 << 30, number, index: 0 };
         let elements: Vec<_> = (0..100)
-            .map(|number| Element::Plain { life: 0, spot: step(number), value: b"20 bytes, and 20 here" })
+            .map(|number| Element::Plain {
+                incarnation: 0,
+                spot: step(number),
+                value: b"20 bytes, and 20 here",
+            })
             .collect();
         replace(&mut chunk, &(0..0), &elements);
         assert!(chunk.len() < 100 * 23, "{}", chunk.len());

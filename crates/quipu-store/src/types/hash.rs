@@ -11,7 +11,7 @@ use super::either::Either;
 use super::{Block, COPIED, ENTRY, NoChange, Part, extrapolate};
 use crate::Store;
 use crate::change::{Change, FieldSum, SeenSum};
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::scalar::{Scalar, Shown, Steps};
 use crate::table::{Cells, Table};
 
@@ -48,11 +48,11 @@ impl Fields {
         field: &[u8],
         change: &Change<'_>,
         author: &Author<'_>,
-        (lives, seed): (&Lives, u64),
+        (incarnations, seed): (&Incarnations, u64),
     ) {
         let is_done = if let Self::Few(block) = self { block.apply(field, change, author) } else { false };
         if !is_done {
-            self.change(field, seed, |scalar| scalar.apply(change, author, lives, 0));
+            self.change(field, seed, |scalar| scalar.apply(change, author, incarnations, 0));
         }
     }
 
@@ -98,10 +98,12 @@ impl Fields {
 
     /// Returns a field as readers see it.
     #[inline]
-    pub(crate) fn shown(&self, field: &[u8], lives: &Lives) -> Shown<'_> {
+    pub(crate) fn shown(&self, field: &[u8], incarnations: &Incarnations) -> Shown<'_> {
         match self {
             Self::Few(block) => block.find(field).map_or(Shown::Nothing, |entry| entry.shown()),
-            Self::Many(many) => many.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(lives)),
+            Self::Many(many) => {
+                many.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(incarnations))
+            }
         }
     }
 
@@ -122,11 +124,11 @@ impl Fields {
         if let Self::Few(block) = self { block.sums_in(field) > 1 } else { true }
     }
 
-    /// Returns the sum of a life in a field.
-    pub(crate) fn steps_of(&self, field: &[u8], life: Life) -> Option<Steps> {
+    /// Returns the sum of an incarnation in a field.
+    pub(crate) fn steps_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Steps> {
         match self {
-            Self::Few(block) => block.steps_of(field, life),
-            Self::Many(many) => many.table.get(field)?.steps_of(life).cloned(),
+            Self::Few(block) => block.steps_of(field, incarnation),
+            Self::Many(many) => many.table.get(field)?.steps_of(incarnation).cloned(),
         }
     }
 
@@ -158,24 +160,25 @@ impl Fields {
     }
 
     /// The fields that have a value, with the values that readers see.
-    pub(crate) fn pairs(&self, lives: &Lives) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
+    pub(crate) fn pairs(&self, incarnations: &Incarnations) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let all = match self {
             Self::Few(block) => Either::Few(block.entries().map(|entry| (entry.name, entry.shown()))),
             Self::Many(many) => {
                 let fields = many.alive.from(0).filter_map(|cell| many.table.at(cell));
-                Either::Many(fields.map(|(name, scalar)| (name, scalar.shown(lives))))
+                Either::Many(fields.map(|(name, scalar)| (name, scalar.shown(incarnations))))
             }
         };
         all.filter_map(|(name, shown)| Some((name, shown.to_bytes()?)))
     }
 
     /// Returns one of these pairs by its index.
-    pub(crate) fn nth(&self, index: usize, lives: &Lives) -> Option<(&[u8], Cow<'_, [u8]>)> {
+    pub(crate) fn nth(&self, index: usize, incarnations: &Incarnations) -> Option<(&[u8], Cow<'_, [u8]>)> {
         let (name, shown) = match self {
             Self::Few(block) => block.entries().nth(index).map(|entry| (entry.name, entry.shown()))?,
-            Self::Many(many) => {
-                many.table.at(many.alive.nth(index)?).map(|(name, scalar)| (name, scalar.shown(lives)))?
-            }
+            Self::Many(many) => many
+                .table
+                .at(many.alive.nth(index)?)
+                .map(|(name, scalar)| (name, scalar.shown(incarnations)))?,
         };
         Some((name, shown.to_bytes()?))
     }
@@ -227,7 +230,7 @@ impl Part for Fields {
         Self::default()
     }
 
-    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Lives, u64)) {
+    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
         match *change {}
     }
 
@@ -321,26 +324,27 @@ impl Part for Fields {
 
     fn write_to(&self, store: &mut Store, key: &[u8]) {
         for (field, scalar) in self.iter().filter(|(_, scalar)| scalar.is_alive()) {
-            let value = scalar.shown(&store.lives).to_bytes().unwrap_or_default();
+            let value = scalar.shown(&store.incarnations).to_bytes().unwrap_or_default();
             store.write_field(key, field, &value);
         }
     }
 
-    fn encoding(&self, lives: &Lives) -> &'static str {
+    fn encoding(&self, incarnations: &Incarnations) -> &'static str {
         let (most, longest) = SMALL;
         let is_small = self.len() <= most
-            && self.pairs(lives).all(|(name, value)| name.len().max(value.len()) <= longest);
+            && self.pairs(incarnations).all(|(name, value)| name.len().max(value.len()) <= longest);
         if is_small { "listpack" } else { "hashtable" }
     }
 
-    fn memory(&self, lives: &Lives, samples: usize) -> usize {
-        let sizes = self.pairs(lives).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
+    fn memory(&self, incarnations: &Incarnations, samples: usize) -> usize {
+        let sizes = self.pairs(incarnations).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
         extrapolate(self.len(), sizes.take(samples))
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
-        let mut fields: Vec<_> = self.iter().map(|(field, scalar)| (field, scalar.dump(lives))).collect();
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let mut fields: Vec<_> =
+            self.iter().map(|(field, scalar)| (field, scalar.dump(incarnations))).collect();
         fields.sort_unstable();
         format!("{fields:?}")
     }

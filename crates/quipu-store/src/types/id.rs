@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::chunk::{Spot, Write};
 use super::position::mark_of;
-use crate::lives::Life;
+use crate::incarnations::Incarnation;
 use crate::steps::{folded, read, unfolded, write};
 
 /// The id of an entry.
@@ -28,7 +28,7 @@ const MARK_BITS: u32 = 16;
 /// The lowest mark of a site. Counts of a site without others begin with 0, so they do not look like marks.
 const MARKS: u64 = 1 << (MARK_BITS - 1);
 
-/// Returns the mark of a site, which is the same in all its lives.
+/// Returns the mark of a site, which is the same in all its incarnations.
 pub(crate) fn site_mark(site: NodeName) -> u64 {
     MARKS | u64::from(mark_of(ReplicaId::new(site, 0))) & (MARKS - 1)
 }
@@ -96,25 +96,25 @@ impl From<Added> for Id {
     }
 }
 
-/// The entries before the next one: the last id, the last entries of two lives, and the last late arrival.
+/// The entries before the next one: the last id, the last entries of two incarnations, and the last late arrival.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Before {
     id: Id,
     /// The number of each entry, and the mark of its site.
-    lives: [(Life, u64, u64); 2],
+    incarnations: [(Incarnation, u64, u64); 2],
     arrival: u64,
 }
 
-/// The entry is of the other life than the last one.
+/// The entry is of the other incarnation than the last one.
 const OTHER: u8 = 1;
 /// The time differs from that of the last entry. The difference follows.
 const LATER: u8 = 2;
 /// The count does not follow from the last entries. It follows here.
 const COUNT: u8 = 4;
-/// The number is not the next one of the life. The difference follows.
+/// The number is not the next one of the incarnation. The difference follows.
 const NUMBER: u8 = 8;
-/// The life is none of the last two. It follows.
-const LIFE: u8 = 16;
+/// The incarnation is none of the last two. It follows.
+const INCARNATION: u8 = 16;
 /// The entry was late. The difference to the last late arrival follows.
 const LATE: u8 = 32;
 
@@ -128,12 +128,12 @@ impl Before {
         if is_later { mark } else { count_after(self.id.count, mark).unwrap_or(0) }
     }
 
-    fn note(&mut self, life: Life, Added { id, number, arrival }: Added) {
+    fn note(&mut self, incarnation: Incarnation, Added { id, number, arrival }: Added) {
         let mark = if id.count & MARKS > 0 { id.count & ((1 << MARK_BITS) - 1) } else { 0 };
-        if self.lives[0].0 != life {
-            self.lives[1] = self.lives[0];
+        if self.incarnations[0].0 != incarnation {
+            self.incarnations[1] = self.incarnations[0];
         }
-        (self.id, self.lives[0]) = (id, (life, number, mark));
+        (self.id, self.incarnations[0]) = (id, (incarnation, number, mark));
         if arrival > 0 {
             self.arrival = arrival;
         }
@@ -156,16 +156,16 @@ impl Spot for Added {
         (self.number, self.arrival)
     }
 
-    fn pack(self, life: Life, last: &mut Before, bytes: &mut Vec<u8>) -> u8 {
-        let known = last.lives.iter().position(|(other, ..)| *other == life);
-        let (_, number, mark) = known.map_or((life, 0, 0), |at| last.lives[at]);
+    fn pack(self, incarnation: Incarnation, last: &mut Before, bytes: &mut Vec<u8>) -> u8 {
+        let known = last.incarnations.iter().position(|(other, ..)| *other == incarnation);
+        let (_, number, mark) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
         let is_later = self.id.ms != last.id.ms;
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
         let flags = flag(known == Some(1), OTHER)
             | flag(is_later, LATER)
             | flag(self.id.count != last.next_count(is_later, mark), COUNT)
             | flag(self.number != number.wrapping_add(1), NUMBER)
-            | flag(known.is_none(), LIFE)
+            | flag(known.is_none(), INCARNATION)
             | flag(self.arrival > 0, LATE);
         let short = SHORT.iter().position(|short| *short == flags);
         if short.is_none() {
@@ -173,7 +173,7 @@ impl Spot for Added {
         }
         let difference = |new: u64, old: u64| folded(new.wrapping_sub(old).cast_signed());
         for (flag, value) in [
-            (LIFE, life.into()),
+            (INCARNATION, incarnation.into()),
             (LATER, self.id.ms.wrapping_sub(last.id.ms)),
             (COUNT, self.id.count),
             (NUMBER, difference(self.number, number)),
@@ -183,11 +183,11 @@ impl Spot for Added {
                 write(bytes, value);
             }
         }
-        last.note(life, self);
+        last.note(incarnation, self);
         short.and_then(|short| u8::try_from(short).ok()).unwrap_or(FLAGS)
     }
 
-    fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Life, Self)> {
+    fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         let mut flags = SHORT.get(usize::from(form)).copied();
         if flags.is_none() {
             let (given, after) = rest.split_first()?;
@@ -195,9 +195,9 @@ impl Spot for Added {
         }
         let flags = flags?;
         let mut next = |flag: u8| if flags & flag > 0 { read(rest).map(Some) } else { Some(None) };
-        let (mut life, mut number, mut mark) = last.lives[usize::from(flags & OTHER)];
-        if let Some(new) = next(LIFE)? {
-            (life, number, mark) = (Life::try_from(new).ok()?, 0, 0);
+        let (mut incarnation, mut number, mut mark) = last.incarnations[usize::from(flags & OTHER)];
+        if let Some(new) = next(INCARNATION)? {
+            (incarnation, number, mark) = (Incarnation::try_from(new).ok()?, 0, 0);
         }
         let later = next(LATER)?;
         let ms = last.id.ms.wrapping_add(later.unwrap_or(0));
@@ -206,8 +206,8 @@ impl Spot for Added {
         number = next(NUMBER)?.map_or(number.wrapping_add(1), |difference| sum(number, difference));
         let arrival = next(LATE)?.map_or(0, |difference| sum(last.arrival, difference));
         let added = Self { id: Id { ms, count }, number, arrival };
-        last.note(life, added);
-        Some((life, added))
+        last.note(incarnation, added);
+        Some((incarnation, added))
     }
 }
 
@@ -222,8 +222,8 @@ pub(crate) struct Arrival {
 
 impl Spot for Arrival {
     type Position = Self;
-    /// The last one, and its life.
-    type Last = (Life, Self);
+    /// The last one, and its incarnation.
+    type Last = (Incarnation, Self);
 
     fn of(position: &Self, _: &Write<'_>) -> Option<Self> {
         Some(*position)
@@ -237,14 +237,14 @@ impl Spot for Arrival {
         (self.number, 0)
     }
 
-    /// The form says whether the life and the count follow.
-    fn pack(self, life: Life, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
-        let (last_life, before) = std::mem::replace(last, (life, self));
+    /// The form says whether the incarnation and the count follow.
+    fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
+        let (last_incarnation, before) = std::mem::replace(last, (incarnation, self));
         write(bytes, self.top.ms.wrapping_sub(before.top.ms));
         write(bytes, self.number.wrapping_sub(before.number));
         let mut form = 0;
-        if last_life != life {
-            write(bytes, life.into());
+        if last_incarnation != incarnation {
+            write(bytes, incarnation.into());
             form |= 1;
         }
         if before.top.count != self.top.count {
@@ -254,17 +254,17 @@ impl Spot for Arrival {
         form
     }
 
-    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Life, Self)> {
-        let (mut life, Self { mut top, number }) = *last;
+    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+        let (mut incarnation, Self { mut top, number }) = *last;
         top.ms = top.ms.wrapping_add(read(rest)?);
         let number = number.wrapping_add(read(rest)?);
         if form & 1 > 0 {
-            life = Life::try_from(read(rest)?).ok()?;
+            incarnation = Incarnation::try_from(read(rest)?).ok()?;
         }
         if form & 2 > 0 {
             top.count = read(rest)?;
         }
-        *last = (life, Self { top, number });
+        *last = (incarnation, Self { top, number });
         Some(*last)
     }
 }

@@ -3,7 +3,7 @@
 //! `QUIPU.INCRBY` makes an ordinary step of a counter. Its id is remembered beside the counter, and a known id does not count again.
 //! Two sites can count the same id before they hear from each other. All sites then exclude the same steps from the sum:
 //!
-//! - Of several steps with one id, only the first by the names of their lives counts.
+//! - Of several steps with one id, only the first by the names of their incarnations counts.
 //! - If a removal has taken one of them, none of the others counts: the event was in the counter when that was removed.
 //!
 //! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and every other site has
@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use super::{COPIED, ENTRY, Part};
 use crate::Store;
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::scalar::mark;
 use crate::table::Table;
@@ -58,9 +58,9 @@ pub(crate) struct Ids {
     several: BTreeSet<u32>,
     /// The steps that do not count.
     excluded: BTreeMap<Dot, i64>,
-    /// Their sum for each life, so that a read need not add them up.
-    totals: BTreeMap<Life, Number>,
-    /// The latest change of each life that a removal has taken.
+    /// Their sum for each incarnation, so that a read need not add them up.
+    totals: BTreeMap<Incarnation, Number>,
+    /// The latest change of each incarnation that a removal has taken.
     removed: Vec<Dot>,
     /// The next cell to examine, and the time at which all were examined.
     examined: (u32, u64),
@@ -94,8 +94,8 @@ impl Ids {
 
     /// Returns the sum of the excluded steps that are part of the counter. `sum_of` returns the sum that contains a step.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
-        self.totals.iter().fold(Number::ZERO, |all, (life, total)| {
-            let steps = self.excluded.range(Dot::new(*life, 1)..=Dot::new(*life, Dot::PENDING));
+        self.totals.iter().fold(Number::ZERO, |all, (incarnation, total)| {
+            let steps = self.excluded.range(Dot::new(*incarnation, 1)..=Dot::new(*incarnation, Dot::PENDING));
             let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
             let (first, last) = (steps.clone().next().and_then(sum), steps.clone().next_back().and_then(sum));
             if first.is_some() && first == last {
@@ -173,12 +173,12 @@ impl Ids {
 
     fn add_excluded(&mut self, dot: Dot, by: i64) {
         let before = self.excluded.insert(dot, by).unwrap_or(0);
-        let total = self.totals.entry(dot.life()).or_insert(Number::ZERO);
+        let total = self.totals.entry(dot.incarnation()).or_insert(Number::ZERO);
         *total = total.plus(&by.into()).minus(&before.into());
     }
 
     fn is_removed(&self, dot: Dot) -> bool {
-        self.removed.iter().any(|mark| mark.life() == dot.life() && dot <= *mark)
+        self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
     /// Excludes the steps at a cell that do not count. `first` is the one that counts unless another one is removed.
@@ -220,27 +220,32 @@ impl Part for Ids {
         }
     }
 
-    fn apply(&mut self, change: &IdChange, author: &Author<'_>, (lives, _): (&Lives, u64)) {
+    fn apply(&mut self, change: &IdChange, author: &Author<'_>, (incarnations, _): (&Incarnations, u64)) {
         let step = Counted { dot: author.dot, by: change.by };
         if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
             && !known.contains(&step)
         {
             // The author had forgotten the steps that it had seen, because their time was over.
             known.retain(|known| {
-                !author.has_seen(known.dot) || known.dot > step.dot && known.dot.life() == step.dot.life()
+                !author.has_seen(known.dot)
+                    || known.dot > step.dot && known.dot.incarnation() == step.dot.incarnation()
             });
         }
         let cell = self.add(&change.id, &[step]);
         if self.several.contains(&cell) {
             let steps = self.table.at(cell).into_iter().flat_map(|(_, steps)| steps);
-            let first = steps.map(|step| step.dot).min_by_key(|dot| (lives.id(dot.life()), dot.number()));
+            let first = steps
+                .map(|step| step.dot)
+                .min_by_key(|dot| (incarnations.id(dot.incarnation()), dot.number()));
             self.exclude(cell, first);
         }
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        let seen = (0..).zip(author.seen).filter(|(life, seen)| *life != author.dot.life() && **seen > 0);
-        let seen = seen.map(|(life, seen)| Dot::new(life, *seen));
+        let seen = (0..)
+            .zip(author.seen)
+            .filter(|(incarnation, seen)| *incarnation != author.dot.incarnation() && **seen > 0);
+        let seen = seen.map(|(incarnation, seen)| Dot::new(incarnation, *seen));
         seen.chain([author.dot]).for_each(|dot| mark(&mut self.removed, dot));
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {
@@ -310,17 +315,17 @@ impl Part for Ids {
     /// Ids stay with the name of their counter.
     fn write_to(&self, _: &mut Store, _: &[u8]) {}
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         "int"
     }
 
-    fn memory(&self, _: &Lives, _: usize) -> usize {
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
         (ENTRY + size_of::<Digest>()) * self.table.len()
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
-        let name = |dot: Dot| (lives.id(dot.life()), dot.number());
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
         let steps =
             |steps: &Steps| steps.iter().map(|step| (name(step.dot), step.by)).collect::<BTreeSet<_>>();
         let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, steps(all))).collect();

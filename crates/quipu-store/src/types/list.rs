@@ -12,7 +12,7 @@ use super::position::{Position, Step, mark_of};
 use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Lives};
+use crate::incarnations::{Author, Dot, Incarnations};
 use crate::remains::LARGE;
 
 /// Elements that are added together. They take memory for a moment.
@@ -87,15 +87,21 @@ impl Part for List {
         Self::default()
     }
 
-    fn apply(&mut self, change: &ListChange<'_>, author: &Author<'_>, (lives, _): (&Lives, u64)) {
+    fn apply(
+        &mut self,
+        change: &ListChange<'_>,
+        author: &Author<'_>,
+        (incarnations, _): (&Incarnations, u64),
+    ) {
         let has_seen = |dot| author.has_seen(dot);
         match change {
             ListChange::Push { is_head, time, values } => {
-                let (life, number) = (author.dot.life(), author.dot.number().cast_signed());
+                let (incarnation, number) = (author.dot.incarnation(), author.dot.number().cast_signed());
                 let number = if *is_head { -number } else { number };
-                let step = Step { time: *time, author: mark_of(lives.id(life)), number, index: 0 };
+                let step =
+                    Step { time: *time, author: mark_of(incarnations.id(incarnation)), number, index: 0 };
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Plain {
-                    life,
+                    incarnation,
                     spot: Step { index, ..step },
                     value,
                 });
@@ -124,7 +130,7 @@ impl Part for List {
         (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
         change: &ListChange<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         _: u64,
     ) {
         let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
@@ -192,17 +198,19 @@ impl Part for List {
         store.push_elements(key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         "quicklist"
     }
 
-    fn memory(&self, _: &Lives, samples: usize) -> usize {
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
         extrapolate(self.len(), self.range(0..samples).map(|value| ENTRY + value.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
-        let write = |write: Write<'_>| (lives.id(write.dot.life()), write.dot.number(), write.value.to_vec());
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let write = |write: Write<'_>| {
+            (incarnations.id(write.dot.incarnation()), write.dot.number(), write.value.to_vec())
+        };
         let elements = self.elements(0).map(|element| {
             let mut writes: Vec<_> = element.writes().map(write).collect();
             writes.sort_unstable();

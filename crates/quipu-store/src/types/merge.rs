@@ -9,8 +9,8 @@ use super::chunk::Spot;
 use super::{
     AnyCopy, AnyPart, Fields, Ids, Kind, List, Members, Part, Parts, Scores, Sequence, Shares, Stream,
 };
+use crate::incarnations::{Author, Dot, Incarnations, Sides};
 use crate::lean;
-use crate::lives::{Author, Dot, Lives, Sides};
 use crate::scalar::Scalar;
 
 /// The fields of a hash, or the members of a sorted set.
@@ -18,7 +18,12 @@ type Scalars<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 
 impl Parts {
     /// Returns the parts that follow from the changes of both stores.
-    pub(crate) fn merged(mut self, mut other: Self, sides: &Sides, (lives, seed): (&Lives, u64)) -> Self {
+    pub(crate) fn merged(
+        mut self,
+        mut other: Self,
+        sides: &Sides,
+        (incarnations, seed): (&Incarnations, u64),
+    ) -> Self {
         let kinds: BTreeSet<Kind> = lean::collect(self.iter().chain(other.iter()).map(AnyPart::kind));
         let (mut all, same) = (Self::default(), |dot: Dot| dot);
         for kind in kinds {
@@ -45,7 +50,7 @@ impl Parts {
                 }
                 Kind::Ids => {
                     *all.get_mut(seed) =
-                        self.get_mut::<Ids>(seed).merged(other.get_mut(seed), sides, (lives, seed));
+                        self.get_mut::<Ids>(seed).merged(other.get_mut(seed), sides, (incarnations, seed));
                 }
                 Kind::Stream => {
                     let stream = all.get_mut::<Stream>(seed);

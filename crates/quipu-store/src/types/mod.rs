@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Store;
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::remains::LARGE;
 pub(crate) use block::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
 pub(crate) use hash::Fields;
@@ -95,9 +95,9 @@ pub(crate) trait Part {
     where
         Self: Sized;
 
-    /// Applies a change. It removes only what its author had seen. `around` has all lives, and the number of the author's latest
+    /// Applies a change. It removes only what its author had seen. `around` has all incarnations, and the number of the author's latest
     /// mark: earlier steps belong to another sum, because the key had expired.
-    fn apply(&mut self, change: &Self::Change<'_>, author: &Author<'_>, around: (&Lives, u64))
+    fn apply(&mut self, change: &Self::Change<'_>, author: &Author<'_>, around: (&Incarnations, u64))
     where
         Self: Sized;
 
@@ -106,7 +106,7 @@ pub(crate) trait Part {
         &mut self,
         change: &Self::Change<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         _seed: u64,
     ) where
         Self: Sized,
@@ -121,7 +121,7 @@ pub(crate) trait Part {
         (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
         change: &Self::Change<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         seed: u64,
     ) where
         Self: Sized,
@@ -139,7 +139,7 @@ pub(crate) trait Part {
         true
     }
 
-    /// Removes everything that the author had seen. `seen` has the steps of other lives among it, in the order of fields.
+    /// Removes everything that the author had seen. `seen` has the steps of other incarnations among it, in the order of fields.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
     /// Returns true if a change is part of the content for which `test` is true.
@@ -181,13 +181,13 @@ pub(crate) trait Part {
         !self.is_empty()
     }
 
-    /// Returns true if there is something that others have removed, and that only `life` can drop.
-    fn has_leftovers(&self, _life: Life) -> bool {
+    /// Returns true if there is something that others have removed, and that only `incarnation` can drop.
+    fn has_leftovers(&self, _incarnation: Incarnation) -> bool {
         false
     }
 
     /// Drops these leftovers.
-    fn drop_leftovers(&mut self, _life: Life) {}
+    fn drop_leftovers(&mut self, _incarnation: Incarnation) {}
 
     /// One more than the highest cell in use. A copy is made in pieces while the content changes, so an entry keeps its
     /// cell as long as it exists.
@@ -210,14 +210,14 @@ pub(crate) trait Part {
     fn write_to(&self, store: &mut Store, key: &[u8]);
 
     /// Returns the representation that Redis would choose with its default settings.
-    fn encoding(&self, lives: &Lives) -> &'static str;
+    fn encoding(&self, incarnations: &Incarnations) -> &'static str;
 
     /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
-    fn memory(&self, lives: &Lives, samples: usize) -> usize;
+    fn memory(&self, incarnations: &Incarnations, samples: usize) -> usize;
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String;
+    fn dump(&self, incarnations: &Incarnations) -> String;
 }
 
 /// The changes of a type whose changes all have a [kind](crate::change::Change) of their own.

@@ -217,7 +217,7 @@ macro_rules! types {
                 older: Option<(&mut Self, &dyn Fn(Dot) -> bool)>,
                 change: &AnyChange<'_>,
                 author: &Author<'_>,
-                around: (&Lives, u64),
+                around: (&Incarnations, u64),
                 seed: u64,
             ) {
                 match change {

@@ -8,7 +8,7 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use super::chunk::{Spot, Write};
-use crate::lives::Life;
+use crate::incarnations::Incarnation;
 use crate::steps::{folded, read, unfolded, write};
 
 /// The position is that of the previous element with the next index.
@@ -69,7 +69,7 @@ impl Step {
 
 impl Spot for Step {
     type Position = Position;
-    type Last = Option<(Life, Self)>;
+    type Last = Option<(Incarnation, Self)>;
 
     fn of(position: &Position, write: &Write<'_>) -> Option<Self> {
         (write.time == 0 && position.more.is_empty()).then_some(position.first)
@@ -87,10 +87,10 @@ impl Spot for Step {
         (self.number.unsigned_abs(), 0)
     }
 
-    fn pack(self, life: Life, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
-        let previous = last.replace((life, self)).filter(|last| follows(*last, (life, self)));
+    fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
+        let previous = last.replace((incarnation, self)).filter(|last| follows(*last, (incarnation, self)));
         let Some((_, last)) = previous else {
-            let numbers = [life.into(), self.author.into(), folded(self.time), folded(self.number)];
+            let numbers = [incarnation.into(), self.author.into(), folded(self.time), folded(self.number)];
             numbers.into_iter().chain([self.index.into()]).for_each(|number| write(bytes, number));
             return WHOLE;
         };
@@ -109,15 +109,15 @@ impl Spot for Step {
         OTHER
     }
 
-    fn unpack(form: u8, previous: &mut Self::Last, rest: &mut &[u8]) -> Option<(Life, Self)> {
+    fn unpack(form: u8, previous: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         let mut next = || read(rest);
-        let (life, step) = if form == WHOLE {
-            let life = Life::try_from(next()?).ok()?;
+        let (incarnation, step) = if form == WHOLE {
+            let incarnation = Incarnation::try_from(next()?).ok()?;
             let (author, time) = (u32::try_from(next()?).ok()?, unfolded(next()?));
             let (number, index) = (unfolded(next()?), u32::try_from(next()?).ok()?);
-            (life, Self { time, author, number, index })
+            (incarnation, Self { time, author, number, index })
         } else {
-            let (life, last) = (*previous)?;
+            let (incarnation, last) = (*previous)?;
             let mut time = || Some(last.time.wrapping_add(next()?.cast_signed()));
             let number = last.number.wrapping_add(1);
             let step = match form {
@@ -130,17 +130,17 @@ impl Spot for Step {
                 }
                 _ => return None,
             };
-            (life, step)
+            (incarnation, step)
         };
-        *previous = Some((life, step));
-        Some((life, step))
+        *previous = Some((incarnation, step));
+        Some((incarnation, step))
     }
 }
 
 /// Returns true if a position can be encoded as a difference to the previous one.
-fn follows((life, last): (Life, Step), (new_life, new): (Life, Step)) -> bool {
+fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (Incarnation, Step)) -> bool {
     let is_next = Step { index: last.index.wrapping_add(1), ..last } == new;
-    (life, last.author) == (new_life, new.author) && (is_next || new.index == 0)
+    (incarnation, last.author) == (new_incarnation, new.author) && (is_next || new.index == 0)
 }
 
 impl Position {

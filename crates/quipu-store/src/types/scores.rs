@@ -18,7 +18,7 @@ use super::either::Either;
 use super::{Block, COPIED, ENTRIES, ENTRY, Part, extrapolate};
 use crate::Store;
 use crate::change::{FieldSum, SeenSum};
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::scalar::{Rule, Scalar, Steps, Written, score_in};
 use crate::table::Table;
@@ -37,7 +37,7 @@ pub(crate) enum Scores {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
-    /// Writes scores in place of everything that the author had seen, except the steps of other lives.
+    /// Writes scores in place of everything that the author had seen, except the steps of other incarnations.
     Write {
         /// The author's wall clock in milliseconds.
         time: u64,
@@ -45,13 +45,13 @@ pub(crate) enum ScoreChange<'a> {
         #[serde(borrow)]
         scores: Vec<(&'a Bytes, f64)>,
     },
-    /// Removes what the author had seen, except the steps of other lives.
+    /// Removes what the author had seen, except the steps of other incarnations.
     Remove(#[serde(borrow)] Vec<&'a Bytes>),
     /// The sum of the author's steps is now `total`. It has grown by `by` since the author's previous step.
     Step { member: &'a Bytes, total: Number, by: Number },
-    /// Removes steps of other lives. Each has the last of these steps, and their sum.
+    /// Removes steps of other incarnations. Each has the last of these steps, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
-    /// Replaces the steps of earlier lives of the author's site by their sum. `last` is one of these steps, and had seen
+    /// Replaces the steps of earlier incarnations of the author's site by their sum. `last` is one of these steps, and had seen
     /// all others.
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
@@ -142,11 +142,11 @@ impl Scores {
         }
     }
 
-    /// Returns the steps of a life in a member.
-    pub(crate) fn steps_of(&self, member: &[u8], life: Life) -> Option<Steps> {
+    /// Returns the steps of an incarnation in a member.
+    pub(crate) fn steps_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Steps> {
         match self {
-            Self::Few(block) => block.steps_of(member, life),
-            Self::Many(_) => self.stepped_at(member)?.1.steps_of(life).cloned(),
+            Self::Few(block) => block.steps_of(member, incarnation),
+            Self::Many(_) => self.stepped_at(member)?.1.steps_of(incarnation).cloned(),
         }
     }
 
@@ -277,7 +277,7 @@ impl Scores {
         mut older: Older<'_>,
         change: &ScoreChange<'_>,
         author: &Author<'_>,
-        (lives, mark): (&Lives, u64),
+        (incarnations, mark): (&Incarnations, u64),
         seed: u64,
     ) {
         match change {
@@ -314,21 +314,25 @@ impl Scores {
                 });
             }
             ScoreChange::Free(steps) => {
-                for (member, (life, last), total) in steps {
-                    if let Some(life) = lives.find(*life) {
+                for (member, (incarnation, last), total) in steps {
+                    if let Some(incarnation) = incarnations.find(*incarnation) {
                         self.change_beside(&mut older, member, seed, &|scalar| {
-                            scalar.remove_steps(life, *last, total);
+                            scalar.remove_steps(incarnation, *last, total);
                         });
                     }
                 }
             }
             ScoreChange::Fold { member, last, total, seen } => {
                 let sums = seen.iter().filter_map(|sum| {
-                    Some(SeenSum { life: lives.find(sum.life)?, total: sum.total.clone() })
+                    Some(SeenSum {
+                        incarnation: incarnations.find(sum.incarnation)?,
+                        total: sum.total.clone(),
+                    })
                 });
                 let sums: SmallVec<[SeenSum; 1]> = sums.collect();
-                if let Some(last) = lives.known_dot(*last) {
-                    let is_of_site = |dot: Dot| lives.are_of_one_site(dot.life(), author.dot.life());
+                if let Some(last) = incarnations.known_dot(*last) {
+                    let is_of_site =
+                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
                     self.change_beside(&mut older, member, seed, &|scalar| {
                         scalar.fold(author, (last, total.clone()), &sums, is_of_site);
                     });
@@ -346,7 +350,7 @@ impl Part for Scores {
         Self::default()
     }
 
-    fn apply(&mut self, change: &ScoreChange<'_>, author: &Author<'_>, around: (&Lives, u64)) {
+    fn apply(&mut self, change: &ScoreChange<'_>, author: &Author<'_>, around: (&Incarnations, u64)) {
         self.apply_growing(change, author, around, 0);
     }
 
@@ -354,7 +358,7 @@ impl Part for Scores {
         &mut self,
         change: &ScoreChange<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         seed: u64,
     ) {
         self.apply_to(None, change, author, around, seed);
@@ -365,7 +369,7 @@ impl Part for Scores {
         older: (&mut Self, &dyn Fn(Dot) -> bool),
         change: &ScoreChange<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         seed: u64,
     ) {
         self.apply_to(Some(older), change, author, around, seed);
@@ -469,18 +473,18 @@ impl Part for Scores {
         store.write_scores(key, Rule::Set, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         if self.is_small() { "listpack" } else { "skiplist" }
     }
 
-    fn memory(&self, _: &Lives, samples: usize) -> usize {
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
         extrapolate(self.len(), self.range(0..samples).map(|(name, _)| 2 * ENTRY + name.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
+    fn dump(&self, incarnations: &Incarnations) -> String {
         let mut members: Vec<_> =
-            self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(lives))).collect();
+            self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(incarnations))).collect();
         members.sort_unstable();
         let order: Vec<_> = self.range(0..usize::MAX).collect();
         assert!(order.is_sorted_by(|one, next| one.1 < next.1 || one.1 == next.1 && one.0 < next.0));

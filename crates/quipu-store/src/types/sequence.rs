@@ -13,7 +13,7 @@ use serde_bytes::Bytes;
 use super::chunk::{Element, Elements, Spot, Write, replace};
 use super::chunks::{Many, has_room};
 use super::{BYTES, COPIED, ENTRIES};
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 
 #[derive(Clone)]
 pub(crate) enum Sequence<S: Spot> {

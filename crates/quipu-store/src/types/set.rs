@@ -11,7 +11,7 @@ use super::either::Either;
 use super::{Block, COPIED, ENTRIES, ENTRY, NoChange, Origin, Packed, Part, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Lives};
+use crate::incarnations::{Author, Dot, Incarnations};
 use crate::table::Table;
 
 /// Most members of a set that Redis stores as a list of integers.
@@ -53,7 +53,7 @@ fn additions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Additions, D:
     Vec::deserialize(deserializer).map(SmallVec::from_vec)
 }
 
-/// The additions of a member in a [block](crate::types::Block). Form 0 is one addition of the origin's life, and form 1 a list.
+/// The additions of a member in a [block](crate::types::Block). Form 0 is one addition of the origin's incarnation, and form 1 a list.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
         Origin { dot: self.first().copied().unwrap_or(Dot::MIN), time: 0 }
@@ -65,7 +65,7 @@ impl Packed for Additions {
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
         match self[..] {
-            [dot] if dot.life() == origin.dot.life() => {
+            [dot] if dot.incarnation() == origin.dot.incarnation() => {
                 origin.pack_number(dot, bytes);
                 Some(0)
             }
@@ -320,7 +320,7 @@ impl Part for Members {
         Self::default()
     }
 
-    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Lives, u64)) {
+    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
         match *change {}
     }
 
@@ -404,21 +404,21 @@ impl Part for Members {
         store.add_members(key, &self.names().collect::<Vec<_>>());
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         let is_small =
             self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
         if is_small { "intset" } else { "hashtable" }
     }
 
-    fn memory(&self, _: &Lives, samples: usize) -> usize {
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
         extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
+    fn dump(&self, incarnations: &Incarnations) -> String {
         let additions = |additions: Additions| {
             let mut dots: Vec<_> =
-                additions.into_iter().map(|dot| (lives.id(dot.life()), dot.number())).collect();
+                additions.into_iter().map(|dot| (incarnations.id(dot.incarnation()), dot.number())).collect();
             dots.sort_unstable();
             dots
         };

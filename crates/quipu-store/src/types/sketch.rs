@@ -1,7 +1,7 @@
 //! Sketches, which estimate the number of distinct elements.
 //!
-//! Each life adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
-//! removes nothing of it. Only its own life can drop a removed share, because that life may still add to it.
+//! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
+//! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
 
 mod merge;
 
@@ -16,7 +16,7 @@ use serde_bytes::Bytes;
 use super::{NoChange, Part};
 use crate::Store;
 use crate::change::{Change, FieldSum};
-use crate::lives::{Author, Dot, Life, Lives};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 
 /// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Sketch = HyperLogLog<14>;
@@ -38,11 +38,11 @@ pub(crate) fn sketch_of(ranks: &[u8]) -> Sketch {
     sketch
 }
 
-/// The shares of all lives that have added to a sketch.
+/// The shares of all incarnations that have added to a sketch.
 #[derive(Clone)]
 pub(crate) struct Shares(Vec<Share>);
 
-/// The registers that one life has added.
+/// The registers that one incarnation has added.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Share {
     /// Number of the first addition.
@@ -60,9 +60,9 @@ impl Share {
 }
 
 impl Shares {
-    /// Adds registers to the share of the change's life. If that has nothing after `mark`, a new share begins.
+    /// Adds registers to the share of the change's incarnation. If that has nothing after `mark`, a new share begins.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Sketch, mark: u64) {
-        let own = self.0.iter_mut().filter(|share| share.last.life() == dot.life());
+        let own = self.0.iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
         match own.max_by_key(|share| share.last) {
             Some(share) if share.last.number() > dot.number() => {}
             Some(share) if share.last.number() >= mark => {
@@ -89,11 +89,11 @@ impl Shares {
     }
 
     /// Returns true if elements were added before format 5, with another hash.
-    pub(crate) fn has_earlier_hash(&self, lives: &Lives) -> bool {
+    pub(crate) fn has_earlier_hash(&self, incarnations: &Incarnations) -> bool {
         // Changes have had times since then.
-        self.0
-            .iter()
-            .any(|share| share.is_alive() && lives.time(Dot::new(share.last.life(), share.first)) == 0)
+        self.0.iter().any(|share| {
+            share.is_alive() && incarnations.time(Dot::new(share.last.incarnation(), share.first)) == 0
+        })
     }
 
     /// Returns true if the union has the register of `one`, a sketch of a single element.
@@ -118,14 +118,14 @@ impl Part for Shares {
         Self(Vec::new())
     }
 
-    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Lives, u64)) {
+    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
         match *change {}
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.0.retain(|share| share.last.life() != author.dot.life());
+        self.0.retain(|share| share.last.incarnation() != author.dot.incarnation());
         for share in &mut self.0 {
-            let until = author.seen_of(share.last.life());
+            let until = author.seen_of(share.last.incarnation());
             if until >= share.first {
                 share.removed = share.removed.max(until);
             }
@@ -142,8 +142,9 @@ impl Part for Shares {
 
     fn join(&mut self, other: Self) {
         for share in other.0 {
-            let is_same =
-                |known: &&mut Share| (known.last.life(), known.first) == (share.last.life(), share.first);
+            let is_same = |known: &&mut Share| {
+                (known.last.incarnation(), known.first) == (share.last.incarnation(), share.first)
+            };
             match self.0.iter_mut().find(is_same) {
                 Some(known) if known.last < share.last => *known = share,
                 Some(_) => {}
@@ -164,12 +165,12 @@ impl Part for Shares {
         self.0.iter().any(Share::is_alive)
     }
 
-    fn has_leftovers(&self, life: Life) -> bool {
-        self.0.iter().any(|share| share.last.life() == life && !share.is_alive())
+    fn has_leftovers(&self, incarnation: Incarnation) -> bool {
+        self.0.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
     }
 
-    fn drop_leftovers(&mut self, life: Life) {
-        self.0.retain(|share| share.last.life() != life || share.is_alive());
+    fn drop_leftovers(&mut self, incarnation: Incarnation) {
+        self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
     }
 
     /// All shares are in cell 0.
@@ -194,18 +195,18 @@ impl Part for Shares {
         store.add_registers(key, &self.union());
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         "raw"
     }
 
-    fn memory(&self, _: &Lives, _: usize) -> usize {
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
         wire::encode(&self.union()).len()
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
+    fn dump(&self, incarnations: &Incarnations) -> String {
         let share = |share: &Share| {
-            let last = (lives.id(share.last.life()), share.last.number());
+            let last = (incarnations.id(share.last.incarnation()), share.last.number());
             (last, share.removed, share.registers.value())
         };
         let mut shares: Vec<_> = self.0.iter().map(share).collect();

@@ -26,7 +26,7 @@ use super::chunk::{Element, Write};
 use super::id::{Added, Arrival, Id};
 use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate, take};
 use crate::change::FieldSum;
-use crate::lives::{Author, Dot, Lives};
+use crate::incarnations::{Author, Dot, Incarnations};
 use crate::remains::LARGE;
 use crate::steps::write;
 use crate::{Store, lean};
@@ -252,7 +252,7 @@ impl Stream {
         }
         let place = Arrival { top: self.top, number };
         let late = packed(self.top, id);
-        let dot = Dot::new(dot.life(), number.clamp(1, Dot::PENDING));
+        let dot = Dot::new(dot.incarnation(), number.clamp(1, Dot::PENDING));
         self.late.put(&place, Write { time: 0, value: Bytes::new(&late), dot }, |_| false);
     }
 
@@ -291,10 +291,15 @@ impl Part for Stream {
         Self::default()
     }
 
-    fn apply(&mut self, change: &StreamChange<'_>, author: &Author<'_>, (lives, _): (&Lives, u64)) {
+    fn apply(
+        &mut self,
+        change: &StreamChange<'_>,
+        author: &Author<'_>,
+        (incarnations, _): (&Incarnations, u64),
+    ) {
         match change {
             StreamChange::Add { id, texts } => {
-                self.add(*id, texts, author.dot, lives.arrival_of(author.dot));
+                self.add(*id, texts, author.dot, incarnations.arrival_of(author.dot));
                 self.set_last(*id, author);
             }
             StreamChange::Cut(ranges) => {
@@ -315,7 +320,7 @@ impl Part for Stream {
                 self.removed = removed.unwrap_or(self.removed);
             }
             StreamChange::Group { name, birth, change } => {
-                self.change_group((name, *birth), change, author, lives);
+                self.change_group((name, *birth), change, author, incarnations);
             }
         }
     }
@@ -325,7 +330,7 @@ impl Part for Stream {
         (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
         change: &StreamChange<'_>,
         author: &Author<'_>,
-        around: (&Lives, u64),
+        around: (&Incarnations, u64),
         _: u64,
     ) {
         let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
@@ -428,18 +433,18 @@ impl Part for Stream {
         self.plain().write_to(store, key);
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         "stream"
     }
 
-    fn memory(&self, _: &Lives, samples: usize) -> usize {
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
         let size = |entry: Entry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
         extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
     }
 
     #[cfg(test)]
-    fn dump(&self, lives: &Lives) -> String {
-        let name = |dot: Dot| (lives.id(dot.life()), dot.number());
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
         let entries = self.entries.elements(0).map(|entry| {
             let mut writes: Vec<_> = entry
                 .writes()
@@ -452,7 +457,7 @@ impl Part for Stream {
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
         let mut lasts: Vec<_> = self.lasts.iter().map(|(dot, id)| (name(*dot), *id)).collect();
         lasts.sort_unstable();
-        let groups: Vec<_> = self.groups.all().map(|group| group.dump(lives)).collect();
+        let groups: Vec<_> = self.groups.all().map(|group| group.dump(incarnations)).collect();
         for group in self.groups.all() {
             assert_eq!(self.lag(group), self.undelivered(group).count());
         }

@@ -12,7 +12,7 @@ use serde_bytes::Bytes;
 
 use super::{AnyChange, COPIED, ENTRY, Part};
 use crate::change::{Change, FieldSum};
-use crate::lives::{Author, Dot, Lives};
+use crate::incarnations::{Author, Dot, Incarnations};
 use crate::slab::Slab;
 use crate::testing::{say, store};
 use crate::{Cursor, Receipt, Reply, Store};
@@ -46,7 +46,12 @@ impl Part for Notes {
         Self(Slab::default())
     }
 
-    fn apply(&mut self, NoteChange::Write(note): &NoteChange<'_>, author: &Author<'_>, _: (&Lives, u64)) {
+    fn apply(
+        &mut self,
+        NoteChange::Write(note): &NoteChange<'_>,
+        author: &Author<'_>,
+        _: (&Incarnations, u64),
+    ) {
         self.add(author.dot, note);
     }
 
@@ -106,17 +111,17 @@ impl Part for Notes {
         self.iter().for_each(|(_, note)| write(store, key, note));
     }
 
-    fn encoding(&self, _: &Lives) -> &'static str {
+    fn encoding(&self, _: &Incarnations) -> &'static str {
         "slab"
     }
 
-    fn memory(&self, _: &Lives, _: usize) -> usize {
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
         self.iter().map(|(_, note)| ENTRY + note.len()).sum()
     }
 
-    fn dump(&self, lives: &Lives) -> String {
+    fn dump(&self, incarnations: &Incarnations) -> String {
         let mut notes: Vec<_> =
-            self.iter().map(|(dot, note)| (lives.id(dot.life()), dot.number(), note)).collect();
+            self.iter().map(|(dot, note)| (incarnations.id(dot.incarnation()), dot.number(), note)).collect();
         notes.sort_unstable();
         format!("{notes:?}")
     }

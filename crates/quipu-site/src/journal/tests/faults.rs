@@ -205,12 +205,12 @@ fn after_first_part() -> World {
 #[test]
 fn a_session_can_end_between_the_parts_of_a_content() {
     let mut world = after_first_part();
-    let life = |world: &World| world.nodes[1].site.journal.as_ref().unwrap().life;
-    let before = life(&world);
+    let incarnation = |world: &World| world.nodes[1].site.journal.as_ref().unwrap().incarnation;
+    let before = incarnation(&world);
     world.fail(1);
     world.run(1);
     assert!(world.has(1, "k"));
-    assert_eq!(life(&world), before + 1, "the log was read again");
+    assert_eq!(incarnation(&world), before + 1, "the log was read again");
 }
 
 #[test]

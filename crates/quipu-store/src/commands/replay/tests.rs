@@ -3,8 +3,8 @@ use crate::{RESERVED, Reply, Store};
 
 const NOW: u64 = 1_000_000;
 
-fn site(name: &str, life: u64) -> Store {
-    let mut store = store(name, life);
+fn site(name: &str, incarnation: u64) -> Store {
+    let mut store = store(name, incarnation);
     store.set_time(NOW);
     store
 }

@@ -9,7 +9,7 @@ use super::{Result, end, id, write_entry};
 use crate::commands::sets::integer_of;
 use crate::commands::{Arguments, Failure, integer, is};
 use crate::databases::key_at;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::types::{Group, GroupChange, Id, Pending, Progress, Stream};
 use crate::{Output, Store};
 
@@ -39,13 +39,16 @@ impl Store {
     pub(super) fn progress(&self, stream: &Stream, group: &Group, new: &[(Id, Dot)]) -> Progress {
         let mut numbers = BTreeMap::new();
         for (_, dot) in new {
-            let number: &mut u64 = numbers.entry(dot.life()).or_default();
+            let number: &mut u64 = numbers.entry(dot.incarnation()).or_default();
             *number = dot.number().max(*number);
         }
         let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
         Progress {
             turn: group.turn,
-            numbers: numbers.into_iter().map(|(life, number)| (self.lives.id(life), number)).collect(),
+            numbers: numbers
+                .into_iter()
+                .map(|(incarnation, number)| (self.incarnations.id(incarnation), number))
+                .collect(),
             last: ids.iter().copied().max().unwrap_or_default(),
             read: stream.read_with(group, &ids),
         }
@@ -227,7 +230,10 @@ fn begin(
         (Some(id), Some(stream)) if !is_new => stream.numbers_before(id),
         _ => BTreeMap::new(),
     };
-    let numbers = numbers.into_iter().map(|(life, number)| (store.lives.id(life), number)).collect();
+    let numbers = numbers
+        .into_iter()
+        .map(|(incarnation, number)| (store.incarnations.id(incarnation), number))
+        .collect();
     let progress = Progress { turn, numbers, last, read };
     let first = place.filter(|id| stream.is_some_and(|stream| *id > stream.last_id())).unwrap_or_default();
     store.change_group(key, name, birth, GroupChange::Begin { is_new, first, progress });

@@ -1,7 +1,7 @@
 //! Merging the changed bits of two snapshots.
 
 use super::{Bits, byte, has};
-use crate::lives::{Dot, Known, Sides};
+use crate::incarnations::{Dot, Known, Sides};
 
 impl Bits {
     /// Returns the bits that follow from the changes of both stores.
@@ -26,8 +26,9 @@ impl Bits {
         self.ones.retain(|one| !known.has(one.1) || other.ones.contains(one) || has(&other.old, one.0));
         self.ends
             .retain(|end| !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len());
-        let is_there =
-            |dot: &Dot| other.latest.iter().any(|later| later.life() == dot.life() && later >= dot);
+        let is_there = |dot: &Dot| {
+            other.latest.iter().any(|later| later.incarnation() == dot.incarnation() && later >= dot)
+        };
         self.latest.retain(|dot| !known.has(*dot) || is_there(dot));
     }
 }

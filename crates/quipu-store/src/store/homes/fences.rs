@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{EPOCHS, Store};
 use crate::change::Change;
 use crate::content::Content;
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 
 /// The first format with series.
 pub(super) const SERIES: u8 = 6;
@@ -47,7 +47,7 @@ const UNKNOWN_SERIES: u64 = 16;
 /// The series of all homes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Fences {
-    /// The series of each life, in order: the number of the first change, and its token.
+    /// The series of each incarnation, in order: the number of the first change, and its token.
     series: BTreeMap<ReplicaId, Vec<(u64, u64)>>,
     /// The highest epoch that was written in format 5.
     pub(super) old_epoch: u64,
@@ -76,13 +76,13 @@ impl Fences {
         self.doubt = self.doubt.max(doubt);
     }
 
-    /// Notes a series of an earlier life of this site. It was above the series that this site could not know of.
+    /// Notes a series of an earlier incarnation of this site. It was above the series that this site could not know of.
     pub(super) fn inherit(&mut self) {
         self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
     }
 
-    pub(super) fn add(&mut self, life: ReplicaId, from: u64, token: u64) {
-        let series = self.series.entry(life).or_default();
+    pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
+        let series = self.series.entry(incarnation).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {
             series.push((from, token));
         }
@@ -90,16 +90,16 @@ impl Fences {
 
     pub(super) fn merge(&mut self, other: Self) {
         self.old_epoch = self.old_epoch.max(other.old_epoch);
-        for (life, series) in other.series {
+        for (incarnation, series) in other.series {
             for (from, token) in series {
-                self.add(life, from, token);
+                self.add(incarnation, from, token);
             }
         }
     }
 
     /// Returns the token of a change, if it is in a series.
-    fn token(&self, life: ReplicaId, number: u64) -> Option<u64> {
-        let series = self.series.get(&life)?;
+    fn token(&self, incarnation: ReplicaId, number: u64) -> Option<u64> {
+        let series = self.series.get(&incarnation)?;
         let (from, token) = series[..series.partition_point(|(from, _)| *from <= number)].last()?;
         Some(token.saturating_add(number - from))
     }
@@ -115,9 +115,9 @@ impl Store {
     /// Returns the token of the string under a key, if a home has decided it. Later decisions have higher tokens.
     pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
-        let token = self.decisions.fences.token(self.lives.id(dot.life()), dot.number());
+        let token = self.decisions.fences.token(self.incarnations.id(dot.incarnation()), dot.number());
         Some(token.unwrap_or_else(|| {
-            let position = self.lives.position(dot, self.me);
+            let position = self.incarnations.position(dot, self.me);
             epoch.min(EPOCHS) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1)
         }))
     }
@@ -128,7 +128,7 @@ impl Store {
     }
 
     fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key).and_then(Content::object)?.scalar.claim(&self.lives)
+        self.get(key).and_then(Content::object)?.scalar.claim(&self.incarnations)
     }
 
     /// Begins a series, unless the present one is certainly above all others.
@@ -139,7 +139,9 @@ impl Store {
         let doubt = std::mem::replace(&mut self.decisions.fences.doubt, Doubt::None);
         self.decisions.fences.is_restored = false;
         let (fences, me) = (&self.decisions.fences, self.id());
-        let latest = |life: &ReplicaId| fences.token(*life, self.lives.known(self.lives.find(*life)?));
+        let latest = |incarnation: &ReplicaId| {
+            fences.token(*incarnation, self.incarnations.known(self.incarnations.find(*incarnation)?))
+        };
         let highest = fences.series.keys().filter_map(latest).max().unwrap_or(0);
         let epoch = fences.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
         if doubt == Doubt::Moved && latest(&me) == Some(highest) && highest > epoch {
@@ -157,6 +159,6 @@ impl Store {
         };
         let token =
             highest.saturating_add(skipped).max(at(if doubt == Doubt::LostSeries { MAX_SKEW } else { 0 }));
-        self.decide(&Change::Series { life: me, from: self.lives.known(self.me) + 1, token });
+        self.decide(&Change::Series { incarnation: me, from: self.incarnations.known(self.me) + 1, token });
     }
 }

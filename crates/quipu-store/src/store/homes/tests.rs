@@ -10,8 +10,8 @@ fn call(store: &mut Store, line: &str) -> Reply {
     replies.take().remove(0)
 }
 
-/// Creates the next life of a site, which knows these frames.
-fn life(site: &str, number: u64, frames: &[Frame]) -> Store {
+/// Creates the next incarnation of a site, which knows these frames.
+fn incarnation(site: &str, number: u64, frames: &[Frame]) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(site), number), 7);
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
@@ -45,7 +45,7 @@ fn results_take_little_memory_while_a_client_waits() {
 
 #[test]
 fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
-    let mut paris = life("paris", 1, &[]);
+    let mut paris = incarnation("paris", 1, &[]);
     call(&mut paris, "SET lock me NX");
     assert!(matches!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
     paris.set_home(b"", "paris", true);
@@ -53,15 +53,15 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     let mut frames: Vec<_> = paris.take_frames().collect();
     // A power cut loses the changes of the last holders.
     numbers.extend((0..9).map(|_| next(&mut paris)));
-    let mut paris = life("paris", 2, &frames);
+    let mut paris = incarnation("paris", 2, &frames);
     numbers.extend([next(&mut paris), next(&mut paris)]);
-    let mut tokyo = life("tokyo", 3, &frames);
+    let mut tokyo = incarnation("tokyo", 3, &frames);
     frames.extend(paris.take_frames());
     tokyo.set_home(b"", "tokyo", true);
     numbers.push(next(&mut tokyo));
     frames.extend(tokyo.take_frames());
     // The number of a holder is the same at the next home.
-    let mut paris = life("paris", 4, &frames);
+    let mut paris = incarnation("paris", 4, &frames);
     paris.set_home(b"", "paris", true);
     assert_eq!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
     numbers.push(next(&mut paris));
@@ -72,9 +72,9 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
 /// A time in 2027, in milliseconds.
 const NOW: u64 = 1_800_000_000_000;
 
-/// Does the same as [`life`], some seconds after [`NOW`].
-fn life_at(site: &str, number: u64, frames: &[Frame], seconds: u64) -> Store {
-    let mut store = life(site, number, frames);
+/// Does the same as [`incarnation`], some seconds after [`NOW`].
+fn incarnation_at(site: &str, number: u64, frames: &[Frame], seconds: u64) -> Store {
+    let mut store = incarnation(site, number, frames);
     store.set_time(NOW + 1000 * seconds);
     store
 }
@@ -83,7 +83,7 @@ fn send(from: &mut Store, to: &mut Store) {
     from.take_frames().for_each(|frame| _ = to.receive(&frame.bytes).unwrap());
 }
 
-/// Returns the next life of a site, which starts from a snapshot.
+/// Returns the next incarnation of a site, which starts from a snapshot.
 fn from_snapshot(store: &mut Store) -> Store {
     store.take_frames().for_each(drop);
     let me = ReplicaId::new(store.id().node, store.id().incarnation + 100);
@@ -93,7 +93,7 @@ fn from_snapshot(store: &mut Store) -> Store {
 }
 
 fn founded() -> (Store, Vec<Frame>) {
-    let mut paris = life_at("paris", 1, &[], 0);
+    let mut paris = incarnation_at("paris", 1, &[], 0);
     paris.set_home(b"", "paris", false);
     let frames = paris.take_frames().collect();
     (paris, frames)
@@ -103,7 +103,7 @@ fn founded() -> (Store, Vec<Frame>) {
 fn tokens_grow_after_two_sites_have_taken_over_by_force() {
     for later in [0, 1] {
         let frames = founded().1;
-        let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| life_at(name, 1, &frames, 1));
+        let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| incarnation_at(name, 1, &frames, 1));
         tokyo.set_home(b"", "tokyo", true);
         oslo.set_home(b"", "oslo", true);
         next(&mut tokyo);
@@ -122,7 +122,7 @@ fn a_home_by_force_is_above_an_unknown_one_whose_clock_is_ahead() {
     let (mut paris, frames) = founded();
     paris.set_time(NOW + 9000);
     next(&mut paris);
-    let mut tokyo = life_at("tokyo", 1, &frames, 0);
+    let mut tokyo = incarnation_at("tokyo", 1, &frames, 0);
     tokyo.set_home(b"", "tokyo", true);
     let first = next(&mut tokyo);
     // The old home is only partitioned.
@@ -138,7 +138,7 @@ fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
         next(&mut paris)
     };
     let highest = (0..10).map(moved).max().unwrap();
-    let mut restored = life_at("paris", 2, &backup, 1);
+    let mut restored = incarnation_at("paris", 2, &backup, 1);
     restored.note_restored();
     assert!((highest + 1..1 << 53).contains(&next(&mut restored)));
 }
@@ -146,7 +146,7 @@ fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
 #[test]
 fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
     let (mut paris, frames) = founded();
-    let mut tokyo = life_at("tokyo", 1, &frames, 0);
+    let mut tokyo = incarnation_at("tokyo", 1, &frames, 0);
     (0..8200).for_each(|_| paris.set_home(b"topic:", "paris", false));
     paris.set_home(b"", "paris", false);
     paris.set_time(1000 * NOW);
@@ -171,7 +171,7 @@ fn tokens_after_an_upgrade_exceed_those_of_format_5() {
         let old = next(&mut paris);
         let frames: Vec<Frame> = paris.take_frames().collect();
         // This store writes the newer format before the older frames arrive.
-        let mut from_frames = life("paris", 2, &[]);
+        let mut from_frames = incarnation("paris", 2, &[]);
         for frame in &frames {
             from_frames.receive(&frame.bytes).unwrap();
         }
@@ -187,7 +187,8 @@ fn tokens_after_an_upgrade_exceed_those_of_format_5() {
 #[test]
 fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     let (mut paris, frames) = founded();
-    let (mut tokyo, mut oslo) = (life_at("tokyo", 1, &frames, 0), life_at("oslo", 1, &frames, 0));
+    let (mut tokyo, mut oslo) =
+        (incarnation_at("tokyo", 1, &frames, 0), incarnation_at("oslo", 1, &frames, 0));
     oslo.set_home(b"ids:", "oslo", true);
     tokyo.set_home(b"ids:", "tokyo", true);
     let is_refused = |reply, text: &str| matches!(reply, Reply::Error(error) if error.contains(text));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Returns a store with the content of another one, and a life of its own.
+/// Returns a store with the content of another one, and an incarnation of its own.
 fn copy_of(store: &Store) -> Store {
     let mut copy = Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.copy_head()).unwrap();
     copy.add_piece(&store.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
@@ -38,7 +38,8 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             .iter()
             .flat_map(|site| &site.log)
             .map(|bytes| Frame::from_bytes(bytes.clone()).unwrap());
-        let frames: Vec<_> = frames.filter(|frame| other.version().of(frame.life) >= frame.last).collect();
+        let frames: Vec<_> =
+            frames.filter(|frame| other.version().of(frame.incarnation) >= frame.last).collect();
         while frames.iter().filter(|frame| replayed.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0
         {
         }

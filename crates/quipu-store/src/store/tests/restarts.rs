@@ -1,4 +1,4 @@
-//! Sites that start again: each start is a new life.
+//! Sites that start again: each start is a new incarnation.
 
 use super::*;
 use crate::types::Scores;
@@ -56,30 +56,30 @@ fn changes_of_many_counters_in_one_frame_are_in_the_log() {
 #[test]
 fn restarts_do_not_make_counters_grow() {
     let mut log = Vec::new();
-    for life in 1..20 {
-        let mut store = restart(&log, life);
-        store.fold_earlier_lives(&store.version());
+    for incarnation in 1..20 {
+        let mut store = restart(&log, incarnation);
+        store.fold_earlier_incarnations(&store.version());
         call(&mut store, "INCR n");
         call(&mut store, "HINCRBY h f 1");
         store.write_format(FORMAT);
         call(&mut store, "ZINCRBY z 1 m");
         let scalar = store.get(b"z").and_then(|content| content.part::<Scores>()?.scalar(b"m"));
-        assert!(scalar.unwrap().parts().count() <= 2, "life {life}");
-        assert_eq!(call(&mut store, "ZSCORE z m"), Reply::Bulk(life.to_string().into()));
-        assert_eq!(call(&mut store, "GET n"), Reply::Bulk(life.to_string().into()));
-        assert_eq!(call(&mut store, "HGET h f"), Reply::Bulk(life.to_string().into()));
+        assert!(scalar.unwrap().parts().count() <= 2, "life {incarnation}");
+        assert_eq!(call(&mut store, "ZSCORE z m"), Reply::Bulk(incarnation.to_string().into()));
+        assert_eq!(call(&mut store, "GET n"), Reply::Bulk(incarnation.to_string().into()));
+        assert_eq!(call(&mut store, "HGET h f"), Reply::Bulk(incarnation.to_string().into()));
         log.extend(store.take_frames().map(|frame| frame.bytes));
         let Some(Content::Tallies(tallies)) = store.keys.content(b"n") else { panic!("a large counter") };
-        assert!(tallies.len() <= 2, "life {life}");
+        assert!(tallies.len() <= 2, "life {incarnation}");
     }
 }
 
 #[test]
-fn a_counter_of_many_lives_is_small_and_can_be_removed() {
+fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     let mut log = Vec::new();
-    for life in 1..=20 {
+    for incarnation in 1..=20 {
         // A site without others does not fold its steps.
-        let mut store = restart(&log, life);
+        let mut store = restart(&log, incarnation);
         call(&mut store, "INCR n");
         call(&mut store, "INCR n");
         log.extend(store.take_frames().map(|frame| frame.bytes));
@@ -92,7 +92,7 @@ fn a_counter_of_many_lives_is_small_and_can_be_removed() {
 }
 
 #[test]
-fn nothing_is_left_of_a_removed_counter_of_an_earlier_life() {
+fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
     let mut store = restart(&[], 1);
     call(&mut store, "INCR n");
     call(&mut store, "HINCRBY h f 1");

@@ -1,12 +1,17 @@
 //! Merging the ids of two snapshots.
 
 use super::{Ids, Part, Steps};
-use crate::lives::{Dot, Lives, Sides};
+use crate::incarnations::{Dot, Incarnations, Sides};
 use crate::scalar::mark;
 
 impl Ids {
     /// Returns the ids that follow from the changes of both stores. An id that both have counted counts once.
-    pub(crate) fn merged(&self, other: &Self, sides: &Sides, (lives, seed): (&Lives, u64)) -> Self {
+    pub(crate) fn merged(
+        &self,
+        other: &Self,
+        sides: &Sides,
+        (incarnations, seed): (&Incarnations, u64),
+    ) -> Self {
         let (mut all, none) = (Self::new(seed), Steps::new());
         let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
         for (id, _) in self.table.iter().chain(new) {
@@ -26,7 +31,7 @@ impl Ids {
         }
         for cell in all.several.clone() {
             let steps = all.table.at(cell).into_iter().flat_map(|(_, steps)| steps);
-            let name = |dot: &Dot| (lives.id(dot.life()), dot.number());
+            let name = |dot: &Dot| (incarnations.id(dot.incarnation()), dot.number());
             let first = steps.map(|step| step.dot).min_by_key(name);
             all.exclude(cell, first);
         }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 use super::COPIED;
-use crate::lives::{Author, Dot, Life};
+use crate::incarnations::{Author, Dot, Incarnation};
 use crate::order::Order;
 use crate::scalar::{Rule, Scalar, Written};
 use crate::table::Table;
@@ -31,13 +31,13 @@ pub(crate) struct Many {
 pub(crate) enum Entry {
     /// One written score, and the change that wrote it.
     Written(Rule, Origin, [u8; 8]),
-    /// The steps of one life.
+    /// The steps of one incarnation.
     Steps(Packed),
     /// The score of a member whose content is elsewhere, if it has one.
     Other(Option<[u8; 8]>),
 }
 
-/// A change and its time. The life has 14 bits, the number 40, and the time 42, which is enough until the year 2109.
+/// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, which is enough until the year 2109.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin([u8; 12]);
 
@@ -47,8 +47,8 @@ const TIME: u32 = 42;
 impl Origin {
     /// Returns `None` if a part does not fit.
     fn new(dot: Dot, time: u64) -> Option<Self> {
-        let life = u128::from(dot.life()) << (NUMBER + TIME);
-        let all = life | u128::from(dot.number()) << TIME | u128::from(time);
+        let incarnation = u128::from(dot.incarnation()) << (NUMBER + TIME);
+        let all = incarnation | u128::from(dot.number()) << TIME | u128::from(time);
         let [bytes @ .., 0, 0, 0, 0] = all.to_le_bytes() else { return None };
         (dot.number() >> NUMBER == 0 && time >> TIME == 0).then_some(Self(bytes))
     }
@@ -60,7 +60,7 @@ impl Origin {
         let all = u128::from_le_bytes(bytes);
         let (low, high) = (all as u64, (all >> TIME) as u64);
         let number = high & ((1 << NUMBER) - 1);
-        (Dot::new((high >> NUMBER) as Life, number), low & ((1 << TIME) - 1))
+        (Dot::new((high >> NUMBER) as Incarnation, number), low & ((1 << TIME) - 1))
     }
 
     fn dot(self) -> Dot {
@@ -224,7 +224,7 @@ impl Many {
         let is_simple = match self.table.at(cell) {
             Some((_, Entry::Written(_, origin, _))) => {
                 let dot = origin.dot();
-                author.has_seen(dot) && (dot.life() != author.dot.life() || dot <= author.dot)
+                author.has_seen(dot) && (dot.incarnation() != author.dot.incarnation() || dot <= author.dot)
             }
             Some((_, Entry::Other(None))) => !self.others.contains_key(&cell),
             _ => false,
@@ -259,13 +259,13 @@ mod tests {
     #[test]
     fn written_scores_are_small_and_come_back_as_they_were() {
         let written = Written { rule: Rule::Greater, score: -0.1 };
-        for (life, number, time) in [(0, 1, 0), ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1)] {
-            let dot = Dot::new(life, number);
+        for (incarnation, number, time) in [(0, 1, 0), ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1)] {
+            let dot = Dot::new(incarnation, number);
             let scalar = Entry::of_score(dot, time, written).and_then(Entry::to_scalar).unwrap();
             assert_eq!(scalar.one_score(), Some((dot, time, written)));
         }
-        for (life, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)] {
-            assert!(Entry::of_score(Dot::new(life, number), time, written).is_none());
+        for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)] {
+            assert!(Entry::of_score(Dot::new(incarnation, number), time, written).is_none());
         }
         assert_eq!(size_of::<Entry>(), 21);
     }

@@ -1,13 +1,14 @@
 //! Merging the sketches of two snapshots.
 
 use super::{Share, Shares};
-use crate::lives::{Known, Sides};
+use crate::incarnations::{Known, Sides};
 
 impl Shares {
     /// Returns the shares that follow from the changes of both stores.
     pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let is_behind =
-            |share: &&Share| sides.ours.of(share.last.life()) < sides.theirs.of(share.last.life());
+        let is_behind = |share: &&Share| {
+            sides.ours.of(share.last.incarnation()) < sides.theirs.of(share.last.incarnation())
+        };
         let ours = self
             .0
             .iter()
@@ -21,7 +22,8 @@ impl Shares {
 impl Share {
     /// Returns what remains after the removals of a store that knows at most as many additions of this share.
     fn merged(&self, other: &Shares, known: &Known) -> Option<Self> {
-        let is_same = |same: &&Self| (same.last.life(), same.first) == (self.last.life(), self.first);
+        let is_same =
+            |same: &&Self| (same.last.incarnation(), same.first) == (self.last.incarnation(), self.first);
         match other.0.iter().find(is_same) {
             Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
             None => (!known.has(self.last)).then(|| self.clone()),

@@ -1,6 +1,6 @@
-//! The entries of a stream by the lives that added them.
+//! The entries of a stream by the incarnations that added them.
 //!
-//! The place of a [group](super::groups) is a number for each life. These summaries answer questions about a place without a walk
+//! The place of a [group](super::groups) is a number for each incarnation. These summaries answer questions about a place without a walk
 //! over the entries. They follow from the entries, and are never stored or sent.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use super::id_set::IdSet;
 use super::{Group, Stream, first_write};
-use crate::lives::{Dot, Life};
+use crate::incarnations::{Dot, Incarnation};
 use crate::types::Sequence;
 use crate::types::chunk::{Element, Write};
 use crate::types::id::{Added, Id};
@@ -16,7 +16,7 @@ use crate::types::id::{Added, Id};
 /// Most entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
 const MAX_WALKED: usize = 64;
 
-/// The lives that have added entries.
+/// The incarnations that have added entries.
 #[derive(Clone, Default)]
 pub(super) struct Authors {
     spans: Vec<Span>,
@@ -24,10 +24,10 @@ pub(super) struct Authors {
     index: OnceLock<Box<Index>>,
 }
 
-/// Bounds for the entries of one life. Removals do not narrow them.
+/// Bounds for the entries of one incarnation. Removals do not narrow them.
 #[derive(Clone)]
 struct Span {
-    life: Life,
+    incarnation: Incarnation,
     /// The lowest and the highest number of a change.
     numbers: (u64, u64),
     /// The lowest and the highest id.
@@ -45,26 +45,31 @@ struct Index {
     shared: BTreeSet<Id>,
 }
 
-/// Returns a change as an id, so that the changes of a life are neighbours.
-fn key(life: Life, number: u64) -> Id {
-    Id { ms: life.into(), count: number }
+/// Returns a change as an id, so that the changes of an incarnation are neighbours.
+fn key(incarnation: Incarnation, number: u64) -> Id {
+    Id { ms: incarnation.into(), count: number }
 }
 
 impl Authors {
     /// Notes a new entry. `is_shared` says that another one has the same id.
     pub(super) fn add(&mut self, id: Id, write: &Write<'_>, is_shared: bool) {
-        let (life, number) = (write.dot.life(), write.dot.number());
-        if let Some(span) = self.spans.iter_mut().rfind(|span| span.life == life) {
+        let (incarnation, number) = (write.dot.incarnation(), write.dot.number());
+        if let Some(span) = self.spans.iter_mut().rfind(|span| span.incarnation == incarnation) {
             span.numbers = (span.numbers.0.min(number), span.numbers.1.max(number));
             span.ids = (span.ids.0.min(id), span.ids.1.max(id));
             span.arrival = span.arrival.max(write.time);
         } else {
             self.spans.reserve_exact(1);
-            self.spans.push(Span { life, numbers: (number, number), ids: (id, id), arrival: write.time });
+            self.spans.push(Span {
+                incarnation,
+                numbers: (number, number),
+                ids: (id, id),
+                arrival: write.time,
+            });
         }
         match self.index.get_mut() {
             Some(index) if !is_shared && !index.shared.contains(&id) => {
-                index.dots.extend([key(life, number)]);
+                index.dots.extend([key(incarnation, number)]);
             }
             Some(_) => self.drop_index(),
             None => {}
@@ -82,7 +87,7 @@ impl Authors {
     /// Notes that the entry of a change was removed.
     pub(super) fn remove(&mut self, dot: Dot) {
         if let Some(index) = self.index.get_mut() {
-            index.dots.remove(key(dot.life(), dot.number()));
+            index.dots.remove(key(dot.incarnation(), dot.number()));
         }
     }
 
@@ -92,7 +97,7 @@ impl Authors {
 
     /// Returns true if all entries are known to be delivered to a group.
     pub(super) fn are_delivered(&self, group: &Group) -> bool {
-        self.spans.iter().all(|span| span.numbers.1 <= group.delivered_of(span.life))
+        self.spans.iter().all(|span| span.numbers.1 <= group.delivered_of(span.incarnation))
     }
 }
 
@@ -104,7 +109,7 @@ impl Index {
                 index.shared.insert(entry.position());
             } else {
                 let dot = first_write(&entry).dot;
-                keys.push(key(dot.life(), dot.number()));
+                keys.push(key(dot.incarnation(), dot.number()));
             }
         }
         keys.sort_unstable();
@@ -114,24 +119,24 @@ impl Index {
 }
 
 impl Stream {
-    /// Returns, for each life with an entry after an id, a number before the first one and not before any other of its entries.
-    pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Life, u64> {
+    /// Returns, for each incarnation with an entry after an id, a number before the first one and not before any other of its entries.
+    pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
         let place = self.arrival_of(id);
         let late = self.late.seek(|late| late.position() <= place).next().map(|late| late.position().number);
         let (mut numbers, mut searched) = (BTreeMap::new(), BTreeSet::new());
         for span in &self.authors.spans {
             if span.ids.0 > place.top {
-                numbers.insert(span.life, span.numbers.0 - 1);
+                numbers.insert(span.incarnation, span.numbers.0 - 1);
             } else if span.ids.1 > place.top || late.is_some_and(|late| span.arrival >= late) {
-                searched.insert(span.life);
+                searched.insert(span.incarnation);
             }
         }
         let mut dots = self.elements_after(place).map(|(_, entry)| first_write(&entry).dot);
         while !searched.is_empty()
             && let Some(dot) = dots.next()
         {
-            if searched.remove(&dot.life()) {
-                numbers.insert(dot.life(), dot.number() - 1);
+            if searched.remove(&dot.incarnation()) {
+                numbers.insert(dot.incarnation(), dot.number() - 1);
             }
         }
         numbers
@@ -144,8 +149,11 @@ impl Stream {
             return self.undelivered(group).count();
         }
         let index = self.authors.index.get_or_init(|| Box::new(Index::of(&self.entries)));
-        let later = self.authors.spans.iter().map(|Span { life, .. }| {
-            index.dots.count(key(*life, group.delivered_of(*life).saturating_add(1)), key(*life, u64::MAX))
+        let later = self.authors.spans.iter().map(|Span { incarnation, .. }| {
+            index.dots.count(
+                key(*incarnation, group.delivered_of(*incarnation).saturating_add(1)),
+                key(*incarnation, u64::MAX),
+            )
         });
         let shared =
             index.shared.iter().filter_map(|id| self.entries.at(id)).filter(|entry| !group.has(entry));

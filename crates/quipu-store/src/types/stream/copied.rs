@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::{Group, Stream};
-use crate::lives::Dot;
+use crate::incarnations::Dot;
 use crate::types::Sequence;
 use crate::types::id::{Arrival, Id};
 
@@ -112,7 +112,7 @@ impl Group {
         GroupHead {
             dot: self.dot,
             turn: self.turn,
-            delivered: delivered.map(|(life, number)| Dot::new(life, *number)).collect(),
+            delivered: delivered.map(|(incarnation, number)| Dot::new(incarnation, *number)).collect(),
             first: self.first,
             last: self.last,
             read: self.read,
@@ -127,7 +127,7 @@ impl GroupHead<'_> {
         let mut new = Group::new(group, birth, name(self.dot));
         (new.turn, new.first, new.last) = (self.turn, self.first, self.last);
         (new.read, new.next) = (self.read, self.next);
-        self.delivered.into_iter().map(name).for_each(|dot| new.deliver(dot.life(), dot.number()));
+        self.delivered.into_iter().map(name).for_each(|dot| new.deliver(dot.incarnation(), dot.number()));
         for (consumer, dot, time) in self.consumers {
             new.consumers.entry(consumer.to_vec()).or_default().push((name(dot), time));
         }

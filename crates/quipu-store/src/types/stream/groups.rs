@@ -1,6 +1,6 @@
 //! The consumer groups of a stream.
 //!
-//! The place of a group is a number for each life: that of its last delivered entry. It is the same at every site, so a new home
+//! The place of a group is a number for each incarnation: that of its last delivered entry. It is the same at every site, so a new home
 //! continues without a gap, although entries arrived there in another order.
 
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use smallvec::SmallVec;
 
 use super::pending::PendingList;
 use super::{Stream, first_write};
+use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::lean;
-use crate::lives::{Author, Dot, Life, Lives};
 use crate::types::chunk::Element;
 use crate::types::id::{Added, Arrival, Id};
 
@@ -29,7 +29,7 @@ pub(crate) struct Group {
     pub(super) dot: Dot,
     /// How often its place was set.
     pub(crate) turn: u64,
-    /// The number of the last delivered entry of each life.
+    /// The number of the last delivered entry of each incarnation.
     pub(super) delivered: Vec<u64>,
     /// The id after which entries count, if the place was set beyond the end of the stream.
     pub(super) first: Id,
@@ -59,7 +59,7 @@ pub(super) struct Groups {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum GroupChange<'a> {
     /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if `is_new`, except that for
-    /// some lives the progress has the number. Entries up to the id `first` are left out.
+    /// some incarnations the progress has the number. Entries up to the id `first` are left out.
     Begin { is_new: bool, first: Id, progress: Progress },
     /// Removes the group.
     End,
@@ -81,7 +81,7 @@ pub(crate) enum GroupChange<'a> {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) turn: u64,
-    /// The number of the last delivered entry of some lives.
+    /// The number of the last delivered entry of some incarnations.
     pub(crate) numbers: Vec<(ReplicaId, u64)>,
     pub(crate) last: Id,
     pub(crate) read: Option<u64>,
@@ -111,12 +111,12 @@ impl Group {
 
     /// Returns true if the place of the group has passed a change that added an entry.
     pub(super) fn has_dot(&self, entry: &Element<'_, Added>) -> bool {
-        entry.writes().any(|write| write.dot.number() <= self.delivered_of(write.dot.life()))
+        entry.writes().any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
     }
 
-    /// Returns the number of the last delivered entry of a life, or 0.
-    pub(super) fn delivered_of(&self, life: Life) -> u64 {
-        self.delivered.get(usize::from(life)).copied().unwrap_or(0)
+    /// Returns the number of the last delivered entry of an incarnation, or 0.
+    pub(super) fn delivered_of(&self, incarnation: Incarnation) -> u64 {
+        self.delivered.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
 
     /// Returns the consumers, each with the time at which it was there last.
@@ -130,12 +130,12 @@ impl Group {
         self.consumers.contains_key(name)
     }
 
-    pub(super) fn deliver(&mut self, life: Life, number: u64) {
-        let life = usize::from(life);
-        if self.delivered.len() <= life {
-            self.delivered.resize(life + 1, 0);
+    pub(super) fn deliver(&mut self, incarnation: Incarnation, number: u64) {
+        let incarnation = usize::from(incarnation);
+        if self.delivered.len() <= incarnation {
+            self.delivered.resize(incarnation + 1, 0);
         }
-        self.delivered[life] = self.delivered[life].max(number);
+        self.delivered[incarnation] = self.delivered[incarnation].max(number);
     }
 
     fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
@@ -156,13 +156,13 @@ impl Group {
     }
 
     /// Moves the place on, unless it was set anew meanwhile. Returns false then.
-    fn advance(&mut self, progress: &Progress, lives: &Lives) -> bool {
+    fn advance(&mut self, progress: &Progress, incarnations: &Incarnations) -> bool {
         if progress.turn != self.turn {
             return false;
         }
-        for (life, number) in &progress.numbers {
-            if let Some(life) = lives.find(*life) {
-                self.deliver(life, *number);
+        for (incarnation, number) in &progress.numbers {
+            if let Some(incarnation) = incarnations.find(*incarnation) {
+                self.deliver(incarnation, *number);
             }
         }
         (self.last, self.read) = (self.last.max(progress.last), progress.read);
@@ -175,7 +175,7 @@ impl Group {
         (is_new, first, next): (bool, Id, Arrival),
         progress: &Progress,
         author: &Author<'_>,
-        lives: &Lives,
+        incarnations: &Incarnations,
     ) {
         if progress.turn < self.turn {
             return;
@@ -183,14 +183,22 @@ impl Group {
         if progress.turn > self.turn {
             (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
         }
-        let numbers =
-            progress.numbers.iter().filter_map(|(life, number)| Some((lives.find(*life)?, *number)));
-        let numbers: BTreeMap<Life, u64> = lean::collect(numbers);
-        for life in (0..lives.all_known().len()).filter_map(|life| Life::try_from(life).ok()) {
-            let seen = if life == author.dot.life() { author.dot.number() } else { author.seen_of(life) };
-            let number = numbers.get(&life).copied().unwrap_or(if is_new { 0 } else { seen });
+        let numbers = progress
+            .numbers
+            .iter()
+            .filter_map(|(incarnation, number)| Some((incarnations.find(*incarnation)?, *number)));
+        let numbers: BTreeMap<Incarnation, u64> = lean::collect(numbers);
+        for incarnation in (0..incarnations.all_known().len())
+            .filter_map(|incarnation| Incarnation::try_from(incarnation).ok())
+        {
+            let seen = if incarnation == author.dot.incarnation() {
+                author.dot.number()
+            } else {
+                author.seen_of(incarnation)
+            };
+            let number = numbers.get(&incarnation).copied().unwrap_or(if is_new { 0 } else { seen });
             if number > 0 {
-                self.deliver(life, number);
+                self.deliver(incarnation, number);
             }
         }
         (self.last, self.read) = (self.last.max(progress.last), progress.read);
@@ -324,7 +332,7 @@ impl Stream {
         (name, birth): (&[u8], u64),
         change: &GroupChange<'_>,
         author: &Author<'_>,
-        lives: &Lives,
+        incarnations: &Incarnations,
     ) {
         match change {
             GroupChange::End => {
@@ -347,21 +355,22 @@ impl Stream {
                     self.groups.put(Group::new(name, birth, author.dot));
                 }
                 let next = match () {
-                    () if *is_new || !author.has_seen_all(lives) => Arrival::default(),
+                    () if *is_new || !author.has_seen_all(incarnations) => Arrival::default(),
                     () if progress.numbers.is_empty() => self.now(),
                     () => self.arrival_of(progress.last),
                 };
                 let place = (*is_new, *first, next);
-                self.groups.change(name, birth, |group| group.begin(place, progress, author, lives));
+                self.groups.change(name, birth, |group| group.begin(place, progress, author, incarnations));
             }
             GroupChange::Take { consumer, time, entries, progress } => {
                 let mut is_moved = false;
                 self.groups.change(name, birth, |group| {
                     group.take(consumer, *time, entries, author);
-                    is_moved = progress.as_ref().is_some_and(|progress| group.advance(progress, lives));
+                    is_moved =
+                        progress.as_ref().is_some_and(|progress| group.advance(progress, incarnations));
                 });
                 // This site numbers its own change before applying it. It has just walked the same entries to deliver them.
-                let is_own = lives.known(author.dot.life()) >= author.dot.number();
+                let is_own = incarnations.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own { usize::MAX } else { entries.len() + STEPS };
                 if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {
                     let next = self.place_of(group, steps);
@@ -375,10 +384,11 @@ impl Stream {
 #[cfg(test)]
 impl Group {
     /// The content without anything that depends on the site.
-    pub(super) fn dump(&self, lives: &Lives) -> String {
-        let name = |dot: Dot| (lives.id(dot.life()), dot.number());
+    pub(super) fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
         let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
-        let delivered: BTreeMap<_, _> = delivered.map(|(life, number)| (lives.id(life), *number)).collect();
+        let delivered: BTreeMap<_, _> =
+            delivered.map(|(incarnation, number)| (incarnations.id(incarnation), *number)).collect();
         let named = |named: &SmallVec<[(Dot, u64); 1]>| {
             let mut named: Vec<_> = named.iter().map(|(dot, time)| (name(*dot), *time)).collect();
             named.sort_unstable();

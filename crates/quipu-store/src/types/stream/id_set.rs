@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::lives::Life;
+use crate::incarnations::Incarnation;
 use crate::steps::{read, write};
 use crate::types::Sequence;
 use crate::types::chunk::{Element, Spot, Write};
@@ -15,7 +15,7 @@ pub(super) struct IdSet(Sequence<Id>);
 impl IdSet {
     /// Adds ids. Ascending ones that belong at the same place take little more time than one.
     pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
-        let elements = ids.into_iter().map(|spot| Element::Plain { life: 0, spot, value: &[] });
+        let elements = ids.into_iter().map(|spot| Element::Plain { incarnation: 0, spot, value: &[] });
         self.0.add(&elements.collect::<Vec<_>>());
     }
 
@@ -63,7 +63,7 @@ impl Spot for Id {
         (1, 0)
     }
 
-    fn pack(self, _: Life, last: &mut Self, bytes: &mut Vec<u8>) -> u8 {
+    fn pack(self, _: Incarnation, last: &mut Self, bytes: &mut Vec<u8>) -> u8 {
         let (mut form, mut next) = (0, last.count.wrapping_add(1));
         if self.ms != last.ms {
             write(bytes, self.ms.wrapping_sub(last.ms));
@@ -77,7 +77,7 @@ impl Spot for Id {
         form
     }
 
-    fn unpack(form: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Life, Self)> {
+    fn unpack(form: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         last.count = last.count.wrapping_add(1);
         if form & LATER > 0 {
             *last = Self { ms: last.ms.wrapping_add(read(rest)?), count: 0 };

@@ -6,8 +6,8 @@ use serde_bytes::Bytes;
 
 use super::pending::PendingList;
 use super::{Group, Groups, Stream};
+use crate::incarnations::{Dot, Sides};
 use crate::lean;
-use crate::lives::{Dot, Sides};
 use crate::types::chunk::Write;
 use crate::types::id::Arrival;
 
@@ -48,7 +48,9 @@ impl Group {
             if (other.turn, other.last) > (self.turn, self.last) { (other, self) } else { (self, other) };
         let mut group = later.clone();
         if earlier.turn == later.turn {
-            (0..).zip(&earlier.delivered).for_each(|(life, number)| group.deliver(life, *number));
+            (0..)
+                .zip(&earlier.delivered)
+                .for_each(|(incarnation, number)| group.deliver(incarnation, *number));
         }
         group.consumers.clear();
         for name in self.consumers.keys().chain(other.consumers.keys()) {

@@ -9,7 +9,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::id_set::IdSet;
-use crate::lives::{Author, Dot};
+use crate::incarnations::{Author, Dot};
 use crate::steps::write;
 use crate::types::chunk::{Element, Write};
 use crate::types::id::{Added, Id};

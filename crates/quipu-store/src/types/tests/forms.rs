@@ -16,8 +16,8 @@ struct Cluster {
     has_tables: bool,
 }
 
-fn store(site: usize, life: u64, format: u8) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(&format!("s{site}")), life), 7);
+fn store(site: usize, incarnation: u64, format: u8) -> Store {
+    let mut store = Store::new(ReplicaId::new(NodeName::new(&format!("s{site}")), incarnation), 7);
     store.write_format(format);
     store.set_time(1_000_000);
     store
@@ -54,9 +54,9 @@ impl Cluster {
     }
 
     /// Starts a site again from the frames of all sites that it knows.
-    fn restart(&mut self, site: usize, life: u64) {
+    fn restart(&mut self, site: usize, incarnation: u64) {
         let old = &self.stores[site];
-        let mut new = store(site, life, old.format());
+        let mut new = store(site, incarnation, old.format());
         new.set_time(old.now());
         let mut rest: Vec<_> = (0..SITES)
             .flat_map(|from| {
@@ -67,7 +67,7 @@ impl Cluster {
         while !rest.is_empty() {
             rest.retain(|frame| new.receive(&frame.bytes) == Ok(Receipt::Early));
         }
-        new.fold_earlier_lives(&new.version());
+        new.fold_earlier_incarnations(&new.version());
         self.stores[site] = new;
         self.settle(site);
     }

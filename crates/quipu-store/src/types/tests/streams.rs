@@ -50,7 +50,7 @@ struct Site {
     reader: Reader,
     /// A copy that is being made, the position in the log of its beginning, and the position of its next piece.
     copy: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
-    lives: u64,
+    incarnations: u64,
 }
 
 struct Cluster {
@@ -73,7 +73,7 @@ impl Cluster {
             received: [0; 3],
             reader: Reader { last: "0".into(), read: Vec::new() },
             copy: None,
-            lives: 1,
+            incarnations: 1,
         };
         let made = [const { Vec::new() }; 3];
         let mut cluster = Self {
@@ -176,8 +176,8 @@ impl Cluster {
         self.seal(at);
         let site = &mut self.sites[at];
         let Some((copy, begin, None)) = site.copy.take() else { return };
-        site.lives += 1;
-        let me = ReplicaId::new(site.store.id().node, site.lives);
+        site.incarnations += 1;
+        let me = ReplicaId::new(site.store.id().node, site.incarnations);
         let mut new = Store::restore(me, 7, &copy[0]).unwrap();
         copy[1..].iter().for_each(|piece| new.add_piece(piece).unwrap());
         for frame in &site.log[begin..] {

@@ -266,7 +266,7 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
 #[test]
 fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_start() {
     let [mut first, mut second] =
-        [1, 2].map(|life| Store::new(ReplicaId::new(NodeName::new("paris"), life), 7));
+        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("paris"), incarnation), 7));
     for (seconds, line) in [(0, "SET k v PX 1000"), (5, "SET other v")] {
         first.set_time(BEGIN + 1000 * seconds);
         let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();

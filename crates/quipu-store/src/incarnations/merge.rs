@@ -1,19 +1,19 @@
-//! The lives of two stores whose snapshots are merged.
+//! The incarnations of two stores whose snapshots are merged.
 
-use super::{Dot, Life, Lives, Settled};
+use super::{Dot, Incarnation, Incarnations, Settled};
 
-/// The changes that one of the two stores knows, by the index of their life in the merged store.
+/// The changes that one of the two stores knows, by the index of their incarnation in the merged store.
 #[derive(Clone, Debug)]
 pub(crate) struct Known(Vec<u64>);
 
 impl Known {
-    /// Returns the number of a life's latest known change.
-    pub(crate) fn of(&self, life: Life) -> u64 {
-        self.0.get(usize::from(life)).copied().unwrap_or(0)
+    /// Returns the number of an incarnation's latest known change.
+    pub(crate) fn of(&self, incarnation: Incarnation) -> u64 {
+        self.0.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
 
     pub(crate) fn has(&self, dot: Dot) -> bool {
-        dot.number() <= self.of(dot.life())
+        dot.number() <= self.of(dot.incarnation())
     }
 }
 
@@ -34,20 +34,20 @@ impl Sides {
     }
 }
 
-impl Lives {
-    /// Adds what another store knows. Returns `None`, and changes nothing, if there would be too many lives.
+impl Incarnations {
+    /// Adds what another store knows. Returns `None`, and changes nothing, if there would be too many incarnations.
     pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {
             return None;
         }
-        let names: Vec<Life> = other.ids.iter().map(|id| self.index_of(*id)).collect();
+        let names: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
         let (ours, mut theirs) = (self.known.clone(), vec![0; self.ids.len()]);
         for (there, here) in (0..).zip(&names) {
             let at = usize::from(*here);
             theirs[at] = other.known(there);
             self.inherited[at] = self.inherited[at].min(other.inherited[usize::from(there)]);
-            for (life, number) in names.iter().zip(other.seen_by(there)) {
-                self.note_seen(*here, *life, *number);
+            for (incarnation, number) in names.iter().zip(other.seen_by(there)) {
+                self.note_seen(*here, *incarnation, *number);
             }
             if theirs[at] > ours[at] {
                 self.known[at] = theirs[at];

@@ -1,7 +1,7 @@
-//! The lives of sites, and the changes that each life had seen.
+//! The incarnations of sites, and the changes that each incarnation had seen.
 //!
-//! A **life** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
-//! a life is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
+//! A **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
+//! an incarnation is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
 
 mod merge;
 
@@ -15,10 +15,10 @@ use crate::lean;
 use crate::times::Times;
 pub(crate) use merge::{Known, Sides};
 
-/// Index of a life in this store.
-pub(crate) type Life = u16;
+/// Index of an incarnation in this store.
+pub(crate) type Incarnation = u16;
 
-/// Most changes of a life that a power cut can lose without a later change getting an earlier [position](Lives::position).
+/// Most changes of an incarnation that a power cut can lose without a later change getting an earlier [position](Incarnations::position).
 const LOST: u64 = 1 << 24;
 
 /// Least time between two computations of what all members have seen, in milliseconds.
@@ -30,7 +30,7 @@ const RETURNS_WITHIN: u64 = 30 * 24 * 60 * 60 * 1000;
 const NUMBER_BITS: u32 = 48;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 
-/// The id of a change: its life and its number there, in one word.
+/// The id of a change: its incarnation and its number there, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Dot(NonZeroU64);
 
@@ -41,13 +41,13 @@ impl Dot {
     /// The number of a counter's steps until the frame is sealed and they get their real one.
     pub(crate) const PENDING: u64 = NUMBER_MASK;
 
-    pub(crate) fn new(life: Life, number: u64) -> Self {
-        let word = u64::from(life) << NUMBER_BITS | (number & NUMBER_MASK);
+    pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
+        let word = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
         Self(NonZeroU64::new(word).expect("changes are numbered from 1"))
     }
 
-    pub(crate) const fn life(self) -> Life {
-        (self.0.get() >> NUMBER_BITS) as Life
+    pub(crate) const fn incarnation(self) -> Incarnation {
+        (self.0.get() >> NUMBER_BITS) as Incarnation
     }
 
     pub(crate) const fn number(self) -> u64 {
@@ -64,7 +64,7 @@ impl Dot {
     }
 }
 
-/// The id of a change, and the latest change of each life that its author had seen.
+/// The id of a change, and the latest change of each incarnation that its author had seen.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Author<'a> {
     pub(crate) dot: Dot,
@@ -74,30 +74,30 @@ pub(crate) struct Author<'a> {
 impl Author<'_> {
     /// Returns true if the author had seen a change. Authors have seen all their own earlier changes.
     pub(crate) fn has_seen(&self, dot: Dot) -> bool {
-        dot.life() == self.dot.life() || dot.number() <= self.seen_of(dot.life())
+        dot.incarnation() == self.dot.incarnation() || dot.number() <= self.seen_of(dot.incarnation())
     }
 
     /// Returns true if the author had seen all known changes.
-    pub(crate) fn has_seen_all(&self, lives: &Lives) -> bool {
-        (0..)
-            .zip(lives.all_known())
-            .all(|(life, known)| life == self.dot.life() || self.seen_of(life) >= *known)
+    pub(crate) fn has_seen_all(&self, incarnations: &Incarnations) -> bool {
+        (0..).zip(incarnations.all_known()).all(|(incarnation, known)| {
+            incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
+        })
     }
 
-    pub(crate) fn seen_of(&self, life: Life) -> u64 {
-        self.seen.get(usize::from(life)).copied().unwrap_or(0)
+    pub(crate) fn seen_of(&self, incarnation: Incarnation) -> u64 {
+        self.seen.get(usize::from(incarnation)).copied().unwrap_or(0)
     }
 }
 
-/// All known lives. For each one: its latest known change, and the changes of others that its latest frame had seen.
+/// All known incarnations. For each one: its latest known change, and the changes of others that its latest frame had seen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Lives {
+pub(crate) struct Incarnations {
     ids: Vec<ReplicaId>,
     #[serde(skip)]
-    index: BTreeMap<ReplicaId, Life>,
+    index: BTreeMap<ReplicaId, Incarnation>,
     known: Vec<u64>,
     seen: Vec<Vec<u64>>,
-    /// For each life, the latest change that all later lives of its site had seen at their beginning.
+    /// For each incarnation, the latest change that all later incarnations of its site had seen at their beginning.
     inherited: Vec<u64>,
     /// The times of changes since format 5. Copies contain them separately.
     #[serde(skip)]
@@ -111,7 +111,7 @@ pub(crate) struct Lives {
 pub(crate) struct Settled {
     /// True if there are no others.
     is_alone: bool,
-    /// The number of the latest one of each life.
+    /// The number of the latest one of each incarnation.
     row: Vec<u64>,
     /// How often this has changed.
     number: u64,
@@ -130,14 +130,15 @@ impl Settled {
     }
 
     pub(crate) fn has(&self, dot: Dot) -> bool {
-        self.is_alone || self.row.get(usize::from(dot.life())).is_some_and(|number| dot.number() <= *number)
+        self.is_alone
+            || self.row.get(usize::from(dot.incarnation())).is_some_and(|number| dot.number() <= *number)
     }
 }
 
-impl Lives {
-    /// Creates the lives of a store that writes as `me`, which gets index 0.
+impl Incarnations {
+    /// Creates the incarnations of a store that writes as `me`, which gets index 0.
     pub(crate) fn new(me: ReplicaId) -> Self {
-        let mut lives = Self {
+        let mut incarnations = Self {
             ids: Vec::new(),
             index: BTreeMap::new(),
             known: Vec::new(),
@@ -146,17 +147,17 @@ impl Lives {
             times: Times::default(),
             settled: Settled::default(),
         };
-        lives.index_of(me);
-        lives
+        incarnations.index_of(me);
+        incarnations
     }
 
-    /// Restores the lives from a copy. Returns `None` if the copy is invalid.
+    /// Restores the incarnations from a copy. Returns `None` if the copy is invalid.
     pub(crate) fn restored(mut copy: Self, times: Times) -> Option<Self> {
         copy.times = times;
         copy.index = lean::collect(copy.ids.iter().copied().zip(0..));
         let count = copy.ids.len();
         let sound = copy.index.len() == count
-            && count < usize::from(Life::MAX)
+            && count < usize::from(Incarnation::MAX)
             && copy.known.len() == count
             && copy.known.iter().all(|number| *number < Dot::PENDING)
             && copy.seen.len() == count
@@ -179,9 +180,9 @@ impl Lives {
         self.times.latest()
     }
 
-    /// Records that the changes of a life from `first` on were made at a time or later.
-    pub(crate) fn note_time(&mut self, life: Life, first: u64, time: u64) {
-        self.times.note(life, first, time);
+    /// Records that the changes of an incarnation from `first` on were made at a time or later.
+    pub(crate) fn note_time(&mut self, incarnation: Incarnation, first: u64, time: u64) {
+        self.times.note(incarnation, first, time);
     }
 
     /// Forgets what distinguishes changes made before `time`.
@@ -193,16 +194,16 @@ impl Lives {
         &self.ids
     }
 
-    pub(crate) fn id(&self, life: Life) -> ReplicaId {
-        self.ids[usize::from(life)]
+    pub(crate) fn id(&self, incarnation: Incarnation) -> ReplicaId {
+        self.ids[usize::from(incarnation)]
     }
 
-    /// Returns the index of a life, and adds the life if it is new.
-    pub(crate) fn index_of(&mut self, id: ReplicaId) -> Life {
+    /// Returns the index of an incarnation, and adds the incarnation if it is new.
+    pub(crate) fn index_of(&mut self, id: ReplicaId) -> Incarnation {
         if let Some(index) = self.index.get(&id) {
             return *index;
         }
-        let index = Life::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 lives");
+        let index = Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 lives");
         self.ids.push(id);
         self.index.insert(id, index);
         self.known.push(0);
@@ -213,101 +214,102 @@ impl Lives {
         index
     }
 
-    pub(crate) fn find(&self, id: ReplicaId) -> Option<Life> {
+    pub(crate) fn find(&self, id: ReplicaId) -> Option<Incarnation> {
         self.index.get(&id).copied()
     }
 
     /// Returns the dot of a change, if it is known. A sum of unknown steps can only come from damaged bytes, and no removal
     /// could have seen it.
-    pub(crate) fn known_dot(&self, (life, number): (ReplicaId, u64)) -> Option<Dot> {
-        let life = self.find(life).filter(|life| (1..=self.known(*life)).contains(&number))?;
-        Some(Dot::new(life, number))
+    pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
+        let incarnation =
+            self.find(incarnation).filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
+        Some(Dot::new(incarnation, number))
     }
 
-    /// Returns true if those of these lives that are new can be added, and a copy can be restored afterwards.
+    /// Returns true if those of these incarnations that are new can be added, and a copy can be restored afterwards.
     pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
-        let fits = |new: usize| self.ids.len() + new < usize::from(Life::MAX);
+        let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
     }
 
     /// Returns the number of changes that this store knows when it applies one: each later one has a higher number. This depends only
     /// on the order in the site's log.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
-        self.known.iter().sum::<u64>() - self.known(dot.life()) + dot.number()
+        self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
     }
 
-    /// Returns the number of a life's latest known change.
-    pub(crate) fn known(&self, life: Life) -> u64 {
-        self.known[usize::from(life)]
+    /// Returns the number of an incarnation's latest known change.
+    pub(crate) fn known(&self, incarnation: Incarnation) -> u64 {
+        self.known[usize::from(incarnation)]
     }
 
-    pub(crate) fn set_known(&mut self, life: Life, number: u64) {
-        self.known[usize::from(life)] = number;
+    pub(crate) fn set_known(&mut self, incarnation: Incarnation, number: u64) {
+        self.known[usize::from(incarnation)] = number;
     }
 
-    /// Returns the number of each life's latest known change, by index.
+    /// Returns the number of each incarnation's latest known change, by index.
     pub(crate) fn all_known(&self) -> &[u64] {
         &self.known
     }
 
-    /// Returns the number of each life's latest change that `life` had seen in its latest frame, by index.
-    pub(crate) fn seen_by(&self, life: Life) -> &[u64] {
-        &self.seen[usize::from(life)]
+    /// Returns the number of each incarnation's latest change that `incarnation` had seen in its latest frame, by index.
+    pub(crate) fn seen_by(&self, incarnation: Incarnation) -> &[u64] {
+        &self.seen[usize::from(incarnation)]
     }
 
-    /// Records that `by` has seen the changes of `life` up to `number`.
-    pub(crate) fn note_seen(&mut self, by: Life, life: Life, number: u64) {
+    /// Records that `by` has seen the changes of `incarnation` up to `number`.
+    pub(crate) fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
         let row = &mut self.seen[usize::from(by)];
-        let at = usize::from(life);
+        let at = usize::from(incarnation);
         if row.len() <= at {
             row.resize(at + 1, 0);
         }
         row[at] = row[at].max(number);
     }
 
-    /// Records the first frame of a life: what it has seen of the other lives of its site.
-    pub(crate) fn begin(&mut self, life: Life) {
-        for other in 0..Life::try_from(self.ids.len()).unwrap_or(Life::MAX) {
-            if other == life || self.known(other) == 0 || !self.are_of_one_site(life, other) {
+    /// Records the first frame of an incarnation: what it has seen of the other incarnations of its site.
+    pub(crate) fn begin(&mut self, incarnation: Incarnation) {
+        for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
+            if other == incarnation || self.known(other) == 0 || !self.are_of_one_site(incarnation, other) {
                 continue;
             }
-            let seen = self.seen_of(life, other);
+            let seen = self.seen_of(incarnation, other);
             let inherited = &mut self.inherited[usize::from(other)];
             *inherited = seen.min(*inherited);
             if seen == 0 {
                 // Two copies of the site ran at the same time.
-                self.inherited[usize::from(life)] = 0;
+                self.inherited[usize::from(incarnation)] = 0;
             }
         }
     }
 
-    pub(crate) fn are_of_one_site(&self, one: Life, other: Life) -> bool {
+    pub(crate) fn are_of_one_site(&self, one: Incarnation, other: Incarnation) -> bool {
         self.id(one).node == self.id(other).node
     }
 
-    /// Returns true if all later lives of the change's site had seen it from their beginning.
+    /// Returns true if all later incarnations of the change's site had seen it from their beginning.
     pub(crate) fn is_inherited(&self, dot: Dot) -> bool {
-        dot.number() <= self.inherited[usize::from(dot.life())]
+        dot.number() <= self.inherited[usize::from(dot.incarnation())]
     }
 
-    /// Returns the number of a change among those of all lives of its site. It grows with each change, also after a restart.
-    /// `me` is the life as which the store writes.
-    pub(crate) fn position(&self, dot: Dot, me: Life) -> u64 {
-        let life = dot.life();
-        let seen = if life == me { self.all_known() } else { self.seen_by(life) };
-        let earlier = (0..)
-            .zip(seen)
-            .filter(|(other, seen)| *other != life && **seen > 0 && self.are_of_one_site(life, *other));
+    /// Returns the number of a change among those of all incarnations of its site. It grows with each change, also after a restart.
+    /// `me` is the incarnation as which the store writes.
+    pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
+        let incarnation = dot.incarnation();
+        let seen = if incarnation == me { self.all_known() } else { self.seen_by(incarnation) };
+        let earlier = (0..).zip(seen).filter(|(other, seen)| {
+            *other != incarnation && **seen > 0 && self.are_of_one_site(incarnation, *other)
+        });
         earlier.map(|(_, seen)| seen + LOST).sum::<u64>() + dot.number()
     }
 
-    /// Returns the number of the latest change of `other` that `life` has seen in its latest frame.
-    pub(crate) fn seen_of(&self, life: Life, other: Life) -> u64 {
-        self.seen_by(life).get(usize::from(other)).copied().unwrap_or(0)
+    /// Returns the number of the latest change of `other` that `incarnation` has seen in its latest frame.
+    pub(crate) fn seen_of(&self, incarnation: Incarnation, other: Incarnation) -> u64 {
+        self.seen_by(incarnation).get(usize::from(other)).copied().unwrap_or(0)
     }
 
-    /// Returns the latest known change of each other life, if `by` had not seen it in its latest frame.
-    pub(crate) fn news_for(&self, by: Life) -> Vec<(ReplicaId, u64)> {
+    /// Returns the latest known change of each other incarnation, if `by` had not seen it in its latest frame.
+    pub(crate) fn news_for(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
         let row = self.seen_by(by);
         let entries = self.known.iter().enumerate();
         let newer = entries
@@ -318,43 +320,49 @@ impl Lives {
     /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were forgotten less than a
     /// month ago, because they can return. Changes are left out if a clock has not reached their time: its site could still
     /// set a deadline that hides a part of them.
-    pub(crate) fn settle(&mut self, me: Life, others: &[NodeName], now: u64) {
+    pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], now: u64) {
         let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
         if is_recent && self.settled.members == Some(others.len()) {
             return;
         }
-        let clock = |by: Life| self.clock(by);
-        let mut lives: BTreeMap<NodeName, Vec<Life>> =
+        let clock = |by: Incarnation| self.clock(by);
+        let mut incarnations: BTreeMap<NodeName, Vec<Incarnation>> =
             lean::collect(others.iter().map(|name| (*name, Vec::new())));
-        for (life, id) in (0..).zip(&self.ids) {
-            if lives.contains_key(&id.node) || clock(life) + RETURNS_WITHIN > now {
-                lives.entry(id.node).or_default().push(life);
+        for (incarnation, id) in (0..).zip(&self.ids) {
+            if incarnations.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
+                incarnations.entry(id.node).or_default().push(incarnation);
             }
         }
-        lives.remove(&self.id(me).node);
-        let of_all = |of: &dyn Fn(Life) -> u64| {
-            let sites = lives.values().map(|lives| lives.iter().map(|life| of(*life)).max().unwrap_or(0));
+        incarnations.remove(&self.id(me).node);
+        let of_all = |of: &dyn Fn(Incarnation) -> u64| {
+            let sites = incarnations.values().map(|incarnations| {
+                incarnations.iter().map(|incarnation| of(*incarnation)).max().unwrap_or(0)
+            });
             sites.min().unwrap_or(u64::MAX)
         };
         let time = of_all(&clock).min(now);
-        let seen = |by: Life, life: Life| if by == life { self.known(life) } else { self.seen_of(by, life) };
-        let least = |life: Life| of_all(&|by| seen(by, life)).min(self.times.last_before(life, time));
-        let row: Vec<u64> = (0..).zip(&self.ids).map(|(life, _)| least(life)).collect();
+        let seen = |by: Incarnation, incarnation: Incarnation| {
+            if by == incarnation { self.known(incarnation) } else { self.seen_of(by, incarnation) }
+        };
+        let least = |incarnation: Incarnation| {
+            of_all(&|by| seen(by, incarnation)).min(self.times.last_before(incarnation, time))
+        };
+        let row: Vec<u64> = (0..).zip(&self.ids).map(|(incarnation, _)| least(incarnation)).collect();
         let number = self.settled.number + u64::from(row != self.settled.row);
-        let is_alone = lives.is_empty();
+        let is_alone = incarnations.is_empty();
         self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
     }
 
     /// Returns true if a site that is no member was forgotten less than a month ago.
-    pub(crate) fn others_may_return(&self, me: Life, members: &[NodeName], now: u64) -> bool {
-        let lives = (0..).zip(&self.ids).filter(|(_, id)| id.node != self.id(me).node);
-        let mut strangers = lives.filter(|(_, id)| !members.contains(&id.node));
-        strangers.any(|(life, _)| self.clock(life) + RETURNS_WITHIN > now)
+    pub(crate) fn others_may_return(&self, me: Incarnation, members: &[NodeName], now: u64) -> bool {
+        let incarnations = (0..).zip(&self.ids).filter(|(_, id)| id.node != self.id(me).node);
+        let mut strangers = incarnations.filter(|(_, id)| !members.contains(&id.node));
+        strangers.any(|(incarnation, _)| self.clock(incarnation) + RETURNS_WITHIN > now)
     }
 
-    /// Returns the time of a life's latest known change.
-    pub(crate) fn clock(&self, life: Life) -> u64 {
-        self.times.of(Dot::new(life, self.known(life).max(1)))
+    /// Returns the time of an incarnation's latest known change.
+    pub(crate) fn clock(&self, incarnation: Incarnation) -> u64 {
+        self.times.of(Dot::new(incarnation, self.known(incarnation).max(1)))
     }
 
     pub(crate) const fn settled(&self) -> &Settled {
@@ -366,7 +374,7 @@ impl Lives {
         self.version_of(|_| true)
     }
 
-    /// Returns the latest known change of each life, unless another life had seen it in its latest frame.
+    /// Returns the latest known change of each incarnation, unless another incarnation had seen it in its latest frame.
     pub(crate) fn frontier(&self) -> VersionVector {
         let is_seen = |at: usize| {
             let others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
