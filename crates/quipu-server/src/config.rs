@@ -17,7 +17,7 @@ use crate::tls::Tls;
 /// Settings of a server.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The site's name, which no other site may have. `None` takes the name in the data folder, or a new one.
+    /// The site's name, which no other site may have. `None` takes the name in the data directory, or a new one.
     pub site: Option<String>,
     /// Addresses to listen on.
     pub bind: Vec<IpAddr>,
@@ -25,7 +25,7 @@ pub struct Config {
     pub port: u16,
     /// True if the next free port is taken when this one is in use.
     pub or_next_port: bool,
-    /// The folder for the log.
+    /// The directory for the log.
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
@@ -55,11 +55,11 @@ pub struct Config {
     pub samples: usize,
     /// Time for which an id of a step counts once, in seconds.
     pub remember_ids: u64,
-    /// True if the site leaves the cluster of its folder and founds a new one.
+    /// True if the site leaves the cluster of its directory and founds a new one.
     pub alone: bool,
-    /// True if the folder is a copy whose original is not used any more: the site keeps its parts of stocks.
+    /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
     pub has_moved: bool,
-    /// The future of the site that has used the folder under another name.
+    /// The future of the site that has used the directory under another name.
     pub former: Former,
     /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high after content
     /// was removed.
@@ -102,13 +102,13 @@ pub struct Earlier {
     pub secret: Option<String>,
 }
 
-/// The future of a site whose folder another one uses.
+/// The future of a site whose directory another one uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Former {
     /// It stays a member, and a message says so.
     #[default]
     StaysWithWarning,
-    /// It stays a member: the folder is a copy.
+    /// It stays a member: the directory is a copy.
     Stays,
     /// It is no member any more: its name has changed.
     Leaves,
@@ -124,7 +124,7 @@ pub enum Fsync {
     Everysec,
     /// Replies wait until the operating system has the changes. It decides when they are on disk.
     No,
-    /// Replies wait until the log that all sites share has the changes. The data folder can be lost at any time.
+    /// Replies wait until the log that all sites share has the changes. The data directory can be lost at any time.
     Log,
 }
 
@@ -170,8 +170,8 @@ impl Config {
         self.tls.port.is_some() && self.port == 0 && !self.or_next_port
     }
 
-    /// Returns the folder of a range, or that of all keys.
-    pub(crate) fn folder(&self, range: u16) -> PathBuf {
+    /// Returns the directory of a range, or that of all keys.
+    pub(crate) fn directory(&self, range: u16) -> PathBuf {
         match &self.ranges {
             Some(Holding { count, .. }) => self.data.join(format!("range-{range}-of-{count}")),
             None => self.data.clone(),

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
-use quipu_site::folder::{Rest, record, records, rest};
+use quipu_site::data_dir::{Rest, record, records, rest};
 use quipu_site::{Hello, Message, Waiting};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, lean};
 use serde_bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The threads that write to the disk. Clients are served while they wait.
 //!
 //! One thread writes the log. A second one makes copies of the content and deletes old files, so that records of the log
-//! never wait behind a copy. [`quipu_site::folder`] has the rules of what may be confirmed.
+//! never wait behind a copy. [`quipu_site::data_dir`] has the rules of what may be confirmed.
 //!
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
 //! therefore appends to the log itself while the threads have nothing to do.
@@ -14,13 +14,13 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quipu_site::folder::Writer;
+use quipu_site::data_dir::Writer;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use self::worker::Worker;
 use crate::config::Fsync;
-use crate::files::Folder;
+use crate::files::Directory;
 use crate::housekeeping::{Chore, Housekeeper};
 use crate::tasks::spawn_thread;
 
@@ -68,7 +68,7 @@ pub(crate) struct Progress {
 
 /// The state that all threads share.
 pub(crate) struct State {
-    writer: Mutex<Writer<Folder>>,
+    writer: Mutex<Writer<Directory>>,
     /// Positions up to which the log was handed over, written, and synced.
     sent: AtomicU64,
     written: AtomicU64,
@@ -104,7 +104,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl State {
     /// Calls a function with the writer, and notes the writer's progress.
-    pub(crate) fn write<T>(&self, work: impl FnOnce(&mut Writer<Folder>) -> T) -> T {
+    pub(crate) fn write<T>(&self, work: impl FnOnce(&mut Writer<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let result = work(&mut writer);
         self.written.store(writer.written(), Ordering::Relaxed);
@@ -132,13 +132,13 @@ impl State {
 impl Disk {
     /// Starts the threads. The writer has begun its file, unless that was a `problem`.
     pub(crate) fn start(
-        writer: Writer<Folder>,
+        writer: Writer<Directory>,
         copy: Option<u64>,
         fsync: Fsync,
         problem: Option<&io::Error>,
     ) -> Self {
         let ((jobs, inbox), (chores, chore)) = (channel(), channel());
-        let (end, folder) = (writer.end(), writer.files().clone());
+        let (end, directory) = (writer.end(), writer.files().clone());
         let (tell, progress) = watch::channel(Progress { done: end, ..Progress::default() });
         let state = Arc::new(State::new(writer, tell));
         let worker = Worker::new(Arc::clone(&state), fsync);
@@ -146,7 +146,7 @@ impl Disk {
             worker.set_problem(Some(problem.to_string()));
         }
         spawn_thread(move || worker.run(&inbox));
-        let housekeeper = Housekeeper::new(folder, copy, Arc::clone(&state), jobs.clone());
+        let housekeeper = Housekeeper::new(directory, copy, Arc::clone(&state), jobs.clone());
         spawn_thread(move || housekeeper.run(&chore));
         let disk = Self { jobs, chores, state, progress, fsync };
         if problem.is_some() {
@@ -215,7 +215,7 @@ impl Disk {
         let _ = self.jobs.send(job);
     }
 
-    /// Hands work to the thread that keeps the folder complete and small.
+    /// Hands work to the thread that keeps the directory complete and small.
     pub(crate) fn keep(&self, chore: Chore) {
         if matches!(chore, Chore::CopyPart(_)) {
             self.state.parts.fetch_add(1, Ordering::Relaxed);
@@ -307,7 +307,7 @@ impl Disk {
 }
 
 impl State {
-    fn new(writer: Writer<Folder>, tell: watch::Sender<Progress>) -> Self {
+    fn new(writer: Writer<Directory>, tell: watch::Sender<Progress>) -> Self {
         let (end, logs) = (writer.end(), writer.logs().to_vec());
         Self {
             sent: end.into(),

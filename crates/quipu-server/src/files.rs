@@ -1,4 +1,4 @@
-//! The data folder on a real disk.
+//! The data directory on a real disk.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -7,17 +7,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use quipu_site::folder::{File, Files};
+use quipu_site::data_dir::{File, Files};
 
-/// A folder of the operating system.
+/// A directory of the operating system.
 #[derive(Clone, Debug)]
-pub(crate) struct Folder(pub(crate) PathBuf);
+pub(crate) struct Directory(pub(crate) PathBuf);
 
 /// An open file. Clones share the errors of its syncs.
 #[derive(Clone, Debug)]
 pub(crate) struct Open(Arc<fs::File>);
 
-impl Files for Folder {
+impl Files for Directory {
     type File = Open;
 
     fn list(&self) -> io::Result<Vec<String>> {

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use quipu_crdt::NodeName;
-use quipu_site::folder::mark_behind;
+use quipu_site::data_dir::mark_behind;
 use quipu_site::{HomeState, Log, Peer};
 use quipu_store::{HOMES, Output, Replies, Reply, lean};
 
 use crate::acl::Occasion;
 use crate::clock::steady;
 use crate::commands::Known;
-use crate::files::Folder;
+use crate::files::Directory;
 use crate::reports::Level;
 use crate::server::Server;
 use crate::session::Session;
@@ -39,7 +39,7 @@ pub(crate) struct HomeWatch {
     mark: Mark,
 }
 
-/// The state of the folder's [mark](mark_behind).
+/// The state of the directory's [mark](mark_behind).
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Mark {
     /// The start may have left the mark.
@@ -91,10 +91,10 @@ impl Server {
         }
     }
 
-    /// Marks the folder as behind while other sites get frames that the log lacks, and removes the mark once the disk has everything.
+    /// Marks the directory as behind while other sites get frames that the log lacks, and removes the mark once the disk has everything.
     /// The next tick repeats what fails. Until then, the home cannot be moved, or a start waits for all members.
     fn keep_mark(&mut self, has_others: bool) {
-        let mark = |behind| mark_behind(&Folder(self.folder.clone()), behind).is_ok();
+        let mark = |behind| mark_behind(&Directory(self.directory.clone()), behind).is_ok();
         let has_problem = self.log.disk().has_problem();
         self.home_watch.mark = match self.home_watch.mark {
             Mark::Set if has_problem => Mark::Set,
@@ -173,7 +173,7 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
 impl Session {
     /// Runs a planned move of a home that was refused with `problem`, if only the log prevents it. Returns false for any other command.
     ///
-    /// The move is sent to the other sites without being logged. If this site crashes, its folder's mark makes it learn of the move
+    /// The move is sent to the other sites without being logged. If this site crashes, its directory's mark makes it learn of the move
     /// before it decides again.
     #[cold]
     pub(crate) fn move_unlogged(

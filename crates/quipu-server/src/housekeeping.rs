@@ -5,12 +5,12 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use quipu_site::folder::Keeper;
+use quipu_site::data_dir::Keeper;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::clock::instant;
 use crate::disk::{Job, State};
-use crate::files::Folder;
+use crate::files::Directory;
 
 /// Interval at which the thread looks whether the log has grown.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ pub(crate) enum Chore {
 }
 
 pub(crate) struct Housekeeper {
-    keeper: Keeper<Folder>,
+    keeper: Keeper<Directory>,
     state: Arc<State>,
     log: Sender<Job>,
     /// The time of the latest note, and the position up to which the log was synced at the latest look.
@@ -45,8 +45,15 @@ pub(crate) struct Housekeeper {
 }
 
 impl Housekeeper {
-    pub(crate) fn new(folder: Folder, copy: Option<u64>, state: Arc<State>, log: Sender<Job>) -> Self {
-        Self { keeper: Keeper::new(folder, copy), state, log, noted: instant(), seen: 0, has_failed: false }
+    pub(crate) fn new(directory: Directory, copy: Option<u64>, state: Arc<State>, log: Sender<Job>) -> Self {
+        Self {
+            keeper: Keeper::new(directory, copy),
+            state,
+            log,
+            noted: instant(),
+            seen: 0,
+            has_failed: false,
+        }
     }
 
     pub(crate) fn run(mut self, inbox: &Receiver<Chore>) {
@@ -125,7 +132,7 @@ impl Housekeeper {
     }
 
     /// Does something that syncs. A write to the log could wait for it, so the main thread does not write meanwhile.
-    fn beside_the_log<T>(&mut self, work: impl FnOnce(&mut Keeper<Folder>) -> T) -> T {
+    fn beside_the_log<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         let result = work(&mut self.keeper);
         self.state.busy.fetch_sub(1, Ordering::Release);

@@ -60,7 +60,7 @@
 //! - `homes.rs`: commands that another site runs. `home_watch.rs`: the state of homes, for the operator. `queues.rs`: the keys that
 //!   clients wait for. `ranges/`: keys that are spread over servers. `journal/`: the shared log in NATS.
 //! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes copies.
-//!   `recovery.rs`, `files.rs`: the start from the data folder, and its files.
+//!   `recovery.rs`, `files.rs`: the start from the data directory, and its files.
 //! - `link.rs`, `hello.rs`, `transfer.rs`: links between sites. `reports.rs`: their problems, and those
 //!   of the log, for the operator.
 //! - `server.rs`: the state that all connections share. `shard.rs`: what belongs to one range of keys.
@@ -135,7 +135,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::folder::OpenError;
+use quipu_site::data_dir::OpenError;
 use tokio::sync::mpsc;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::MissedTickBehavior;
@@ -143,7 +143,7 @@ use tokio::time::MissedTickBehavior;
 pub use config::{Config, Earlier, Former, Fsync, SettingsFile, WriteSettings, size};
 pub use http::{Http, serve_router};
 pub use journal::SharedLog;
-pub use quipu_site::folder::{Lost, Repaired};
+pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Policy};
 pub use ranges::{Holding, Range, numbers, slot};
 pub use recovery::repair;
@@ -196,23 +196,23 @@ pub struct Ready {
 /// An error that prevents the start of a server, or its clean end.
 #[derive(Debug)]
 pub enum StartError {
-    /// A file or folder cannot be used.
+    /// A file or directory cannot be used.
     Data {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The error.
         error: io::Error,
     },
-    /// Another server uses the folder.
+    /// Another server uses the directory.
     InUse(PathBuf),
-    /// Something in the data folder is missing or damaged.
-    Folder {
-        /// The folder.
+    /// Something in the data directory is missing or damaged.
+    Directory {
+        /// The directory.
         path: PathBuf,
         /// The error.
         error: OpenError,
     },
-    /// The repaired folder lacks content that another site must send, and no site is given.
+    /// The repaired directory lacks content that another site must send, and no site is given.
     LacksCopy(PathBuf),
     /// The server cannot listen on an address.
     Listen {
@@ -254,17 +254,17 @@ impl fmt::Display for StartError {
             Self::InUse(path) => {
                 write!(f, "another server uses `{}`: choose another directory with --data", path.display())
             }
-            Self::Folder { path, error: error @ OpenError::Unreadable(..) } => {
+            Self::Directory { path, error: error @ OpenError::Unreadable(..) } => {
                 write!(f, "data directory `{}`: {error}", path.display())
             }
-            Self::Folder { path, error: error @ OpenError::Missing(name) } if name == "site" => {
+            Self::Directory { path, error: error @ OpenError::Missing(name) } if name == "site" => {
                 write!(
                     f,
                     "data directory `{}`: {error}; give the name of the site with --site",
                     path.display()
                 )
             }
-            Self::Folder { path, error } => {
+            Self::Directory { path, error } => {
                 let path = path.display();
                 write!(f, "data directory `{path}`: {error}; recover it with `quipu repair {path}`")
             }

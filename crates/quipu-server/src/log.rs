@@ -1,17 +1,17 @@
 //! The durable log: every frame that this site made or received, in the order in which it learned them.
 //!
-//! This is the main thread's side. [`quipu_site::folder`] describes the files. One of them is deleted once a copy of the
+//! This is the main thread's side. [`quipu_site::data_dir`] describes the files. One of them is deleted once a copy of the
 //! content replaces it and every member has its frames.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use quipu_site::folder::{Files, HEAD, append_record, file_name, read_record, records};
+use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
 use quipu_site::{Entry, Log};
 use quipu_store::{Frame, keys_of, lean};
 
 use crate::disk::Disk;
-use crate::files::{Folder, Open};
+use crate::files::{Directory, Open};
 use crate::housekeeping::Chore;
 
 /// Bytes of recent frames that are kept in memory for peers.
@@ -19,7 +19,7 @@ const RECENT: usize = 8 << 20;
 
 /// The main thread's side of the log.
 pub(crate) struct FileLog {
-    folder: Folder,
+    directory: Directory,
     disk: Disk,
     /// The positions at which the files began at the latest look, ascending.
     files: Vec<u64>,
@@ -44,10 +44,10 @@ struct Kept {
 }
 
 impl FileLog {
-    /// Continues the log of a folder, which ends at `end`.
-    pub(crate) fn new(folder: Folder, end: u64, disk: Disk) -> Self {
+    /// Continues the log of a directory, which ends at `end`.
+    pub(crate) fn new(directory: Directory, end: u64, disk: Disk) -> Self {
         Self {
-            folder,
+            directory,
             files: disk.logs(),
             disk,
             end,
@@ -133,7 +133,7 @@ impl FileLog {
     fn read_from_known(&mut self, position: u64) -> io::Result<Kept> {
         let base = self.files.iter().rev().find(|base| **base <= position).copied().unwrap_or(0);
         if self.open.as_ref().is_none_or(|(open, _)| *open != base) {
-            self.open = Some((base, self.folder.open(&file_name("log", base))?));
+            self.open = Some((base, self.directory.open(&file_name("log", base))?));
         }
         let Some((_, file)) = &self.open else { return Err(io::ErrorKind::NotFound.into()) };
         let bytes = read_record(file, position - base)?;

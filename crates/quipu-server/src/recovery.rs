@@ -1,4 +1,4 @@
-//! The start from the data folder.
+//! The start from the data directory.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,16 +6,16 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::Opened;
-use quipu_site::folder::{self, Found, Keeper, OpenError, Repaired, Writer, open, read_name, write_name};
+use quipu_site::data_dir::{self, Found, Keeper, OpenError, Repaired, Writer, open, read_name, write_name};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::StartError;
 use crate::config::{Config, Former};
 use crate::disk::Disk;
-use crate::files::Folder;
+use crate::files::Directory;
 use crate::log::FileLog;
 
-/// The file that marks a folder which the release with format 4 has begun. The port of its server answers scrapers on other
+/// The file that marks a directory which the release with format 4 has begun. The port of its server answers scrapers on other
 /// machines, so that an upgrade cuts none off.
 const OPEN_METRICS: &str = "open-metrics";
 
@@ -25,22 +25,22 @@ const WARNING: &str = "other machines can read /metrics without a password: set 
 
 /// The recovered state.
 pub(crate) struct Recovered {
-    pub(crate) folder: Opened,
+    pub(crate) directory: Opened,
     pub(crate) log: FileLog,
     pub(crate) site: String,
-    /// The name of another site that has used the folder.
+    /// The name of another site that has used the directory.
     pub(crate) former: Option<String>,
-    /// The lock that keeps other servers out of the folder.
+    /// The lock that keeps other servers out of the directory.
     pub(crate) lock: File,
     /// True if the port for clients goes on answering scrapers on other machines.
     pub(crate) has_open_metrics: bool,
-    /// True if other sites may have changes of this one that the folder lacks.
+    /// True if other sites may have changes of this one that the directory lacks.
     pub(crate) is_behind: bool,
     /// Messages about the recovery, for the operator.
     pub(crate) notes: Vec<String>,
 }
 
-/// Reads the data folder, or creates it.
+/// Reads the data directory, or creates it.
 pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
     let failed = |path: &Path| {
         let path = path.to_path_buf();
@@ -49,10 +49,10 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     fs::create_dir_all(dir).map_err(failed(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
-    let files = Folder(dir.to_path_buf());
+    let files = Directory(dir.to_path_buf());
     let (site, former) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
-    let unreadable = |error| StartError::Folder { path: dir.to_path_buf(), error };
+    let unreadable = |error| StartError::Directory { path: dir.to_path_buf(), error };
     if has_lost_manifest(&files).map_err(failed(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
@@ -69,7 +69,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     }
     if is_torn {
         // The writer removes the evidence.
-        let marked = folder::mark_behind(&files, true);
+        let marked = data_dir::mark_behind(&files, true);
         marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
     }
     let copy = tail.copy;
@@ -80,36 +80,41 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
         written => written.err(),
     };
-    match identify(&writer, copy, content.store.folder(), config) {
-        Ok(numbers) => content.store.set_folders(numbers),
+    match identify(&writer, copy, content.store.directory(), config) {
+        Ok(numbers) => content.store.set_directories(numbers),
         // Without a number the site adds to no stock.
-        Err(error) if is_full(&error) => content.store.set_folders(Vec::new()),
+        Err(error) if is_full(&error) => content.store.set_directories(Vec::new()),
         Err(error) => return Err(failed(dir)(error)),
     }
     let is_behind =
-        is_torn || content.store.folder() == 0 || folder::is_behind(&files).map_err(failed(dir))?;
+        is_torn || content.store.directory() == 0 || data_dir::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, copy, config.fsync, problem.as_ref());
     let log = FileLog::new(files, end, disk);
-    Ok(Recovered { folder: content, log, site, former, lock, has_open_metrics, is_behind, notes })
+    Ok(Recovered { directory: content, log, site, former, lock, has_open_metrics, is_behind, notes })
 }
 
-/// Returns true if the list of files was deleted. Without it, a lost end of the log would not be noticed. A folder gets its number after
+/// Returns true if the list of files was deleted. Without it, a lost end of the log would not be noticed. A directory gets its number after
 /// the list.
-fn has_lost_manifest(folder: &Folder) -> io::Result<bool> {
-    Ok(folder.0.join("identity").exists() && !folder::has_manifest(folder)?)
+fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
+    Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
 
-/// Returns the numbers of a folder that was just opened. Before that, writes its first list of files.
-fn identify(writer: &Writer<Folder>, copy: Option<u64>, new: u64, config: &Config) -> io::Result<Vec<u64>> {
+/// Returns the numbers of a directory that was just opened. Before that, writes its first list of files.
+fn identify(
+    writer: &Writer<Directory>,
+    copy: Option<u64>,
+    new: u64,
+    config: &Config,
+) -> io::Result<Vec<u64>> {
     let files = writer.files();
-    if !folder::has_manifest(files)? {
+    if !data_dir::has_manifest(files)? {
         Keeper::new(files.clone(), copy).note(writer.logs(), writer.synced())?;
     }
-    folder::identify(files, new, config.has_moved)
+    data_dir::identify(files, new, config.has_moved)
 }
 
-/// Returns true if the release with format 4 has begun the folder. It writes a name, and no list of files.
+/// Returns true if the release with format 4 has begun the directory. It writes a name, and no list of files.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
     let is_earlier = has("site") && !has("folder") && !has("identity");
@@ -126,7 +131,7 @@ fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
 }
 
-/// Locks a folder, so that no other program uses it.
+/// Locks a directory, so that no other program uses it.
 pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
     let path = dir.join("lock");
     let lock = File::create(&path).map_err(|error| StartError::Data { path, error })?;
@@ -136,11 +141,11 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
     }
 }
 
-/// Writes what is valid in a damaged data folder into a new one, and calls `progress` with the name of each file. With
+/// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of each file. With
 /// `alone`, the site goes on without the others of its cluster.
 ///
 /// # Errors
-/// [`StartError`] if the damaged folder is in use, the new one is not empty, or a file cannot be read or written.
+/// [`StartError`] if the damaged directory is in use, the new one is not empty, or a file cannot be read or written.
 pub fn repair(
     damaged: &Path,
     new: &Path,
@@ -158,32 +163,32 @@ pub fn repair(
     if fs::read_dir(new).map_err(failed(new))?.next().is_some() {
         return Err(failed(new)(io::Error::other("the directory is not empty")));
     }
-    let (from, to) = (Folder(damaged.to_path_buf()), Folder(new.to_path_buf()));
+    let (from, to) = (Directory(damaged.to_path_buf()), Directory(new.to_path_buf()));
     let name = site.map(str::to_owned).or_else(|| read_name(&from).ok().flatten()).unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
-    let unreadable = |error| StartError::Folder { path: damaged.to_path_buf(), error };
-    folder::repair(&from, &to, site, me, progress).map_err(unreadable)
+    let unreadable = |error| StartError::Directory { path: damaged.to_path_buf(), error };
+    data_dir::repair(&from, &to, site, me, progress).map_err(unreadable)
 }
 
-/// Saves the site's name in its folder.
+/// Saves the site's name in its directory.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
-    let folder = Folder(dir.to_path_buf());
-    write_name(&folder, name).map_err(|error| StartError::Data { path: dir.join("site"), error })
+    let directory = Directory(dir.to_path_buf());
+    write_name(&directory, name).map_err(|error| StartError::Data { path: dir.join("site"), error })
 }
 
-/// Returns the site's name: the configured one, the one in the folder, or `site-` and random digits. Also returns the
-/// folder's previous name, if it is another one.
-fn site_name(config: &Config, folder: &Folder) -> Result<(String, Option<String>), StartError> {
-    let known = match (read_name(folder), &config.site) {
+/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns the
+/// directory's previous name, if it is another one.
+fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<String>), StartError> {
+    let known = match (read_name(directory), &config.site) {
         (Err(_), Some(_)) => None,
-        (known, _) => known.map_err(|error| StartError::Folder { path: folder.0.clone(), error })?,
+        (known, _) => known.map_err(|error| StartError::Directory { path: directory.0.clone(), error })?,
     };
     let name = config.site.clone().or_else(|| known.clone());
     let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));
     let former = known.clone().filter(|known| *known != name);
     // If the former site leaves, that must be durable before its name is gone.
     if known.as_ref() != Some(&name) && !(former.is_some() && config.former == Former::Leaves) {
-        save_name(&folder.0, &name)?;
+        save_name(&directory.0, &name)?;
     }
     Ok((name, former))
 }
@@ -193,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_of_the_first_release_are_remembered() {
+    fn directories_of_the_first_release_are_remembered() {
         let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         assert!(!has_open_metrics(&dir));

@@ -29,9 +29,9 @@ use crate::server::{Client, Server};
 pub(crate) struct Shard {
     /// The number of the range, or 0 for all keys.
     pub(crate) range: u16,
-    /// The data folder.
-    pub(crate) folder: PathBuf,
-    /// The lock that keeps other servers out of the folder.
+    /// The data directory.
+    pub(crate) directory: PathBuf,
+    /// The lock that keeps other servers out of the directory.
     _lock: File,
     /// The keyspace and its replication.
     pub(crate) site: Site,
@@ -83,7 +83,7 @@ pub(crate) struct Shard {
 impl Shard {
     pub(crate) fn new(
         range: u16,
-        folder: PathBuf,
+        directory: PathBuf,
         lock: File,
         site: Site,
         log: FileLog,
@@ -94,7 +94,7 @@ impl Shard {
         let (asks, asked) = unbounded_channel();
         Self {
             range,
-            folder,
+            directory,
             _lock: lock,
             site,
             log,

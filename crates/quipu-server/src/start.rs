@@ -1,17 +1,17 @@
-//! The start of a shard: its content is read from the data folder, and its tasks begin.
+//! The start of a shard: its content is read from the data directory, and its tasks begin.
 
 use std::num::NonZeroU64;
 use std::rc::Rc;
 
 use quipu_crdt::{NodeName, VersionVector};
-use quipu_site::folder::mark_behind;
+use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::LocalSet;
 
 use crate::commands::set_all;
 use crate::config::{Config, Former};
-use crate::files::Folder;
+use crate::files::Directory;
 use crate::recovery::{Recovered, recover, save_name};
 use crate::reports::Reports;
 use crate::server::Server;
@@ -19,12 +19,12 @@ use crate::shard::{Handle, Shard};
 use crate::tasks::spawn;
 use crate::{COPY_AFTER, COPY_EVERY, PIECE, StartError, clock, spawn_duties};
 
-/// A shard that was read from its folder.
+/// A shard that was read from its directory.
 pub(crate) struct Opened {
     pub(crate) shard: Shard,
     /// The addresses of sites to connect to.
     pub(crate) addresses: UnboundedReceiver<String>,
-    /// True if the folder was that of a site which has left the cluster for this one.
+    /// True if the directory was that of a site which has left the cluster for this one.
     pub(crate) is_renamed: bool,
     pub(crate) has_open_metrics: bool,
     /// Messages for the operator.
@@ -38,12 +38,12 @@ pub(crate) fn held(config: &Config) -> Vec<u16> {
     holding.held(&config.data, holding.place)
 }
 
-/// Reads a range, or all keys, from its folder.
+/// Reads a range, or all keys, from its directory.
 pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> Result<Opened, StartError> {
-    let folder = config.folder(range);
-    let Recovered { folder: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
-        recover(config, &folder, fastrand::u64(..))?;
-    let refused = |reason| StartError::Data { path: folder.clone(), error: std::io::Error::other(reason) };
+    let directory = config.directory(range);
+    let Recovered { directory: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
+        recover(config, &directory, fastrand::u64(..))?;
+    let refused = |reason| StartError::Data { path: directory.clone(), error: std::io::Error::other(reason) };
     notes.extend(content.store.check_starts().map_err(refused)?);
     content.store.set_time(clock::wall());
     if config.ranges.is_some() {
@@ -74,14 +74,14 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     }
     if is_new && !machine.is_loading() {
         // The founder of a cluster lacks nothing.
-        mark_behind(&Folder(folder.clone()), false)
-            .map_err(|error| StartError::Data { path: folder.clone(), error })?;
+        mark_behind(&Directory(directory.clone()), false)
+            .map_err(|error| StartError::Data { path: directory.clone(), error })?;
     } else if is_behind && !leaves {
         machine.note_behind();
     }
     machine.set_time(clock::now());
     let (dials, addresses) = unbounded_channel();
-    let shard = Shard::new(range, folder, lock, machine, log, reports, dials);
+    let shard = Shard::new(range, directory, lock, machine, log, reports, dials);
     Ok(Opened { shard, addresses, is_renamed: renamed.is_some(), has_open_metrics, notes })
 }
 
@@ -97,7 +97,7 @@ pub(crate) async fn prepare(
         if !server.log.disk().finish().await {
             return Err(server.unsaved());
         }
-        save_name(&server.folder, server.site.name().as_str())?;
+        save_name(&server.directory, server.site.name().as_str())?;
     }
     // Some changes of the log are only applied now. Clients must find them.
     server.tick();

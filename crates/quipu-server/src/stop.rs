@@ -9,14 +9,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Log;
-use quipu_site::folder::{File as _, Files as _};
+use quipu_site::data_dir::{File as _, Files as _};
 use quipu_store::Output;
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
 use crate::buffers::Buffer;
 use crate::commands::Known;
-use crate::files::Folder;
+use crate::files::Directory;
 use crate::outgoing::Outgoing;
 use crate::ranges::Ranges;
 use crate::reports::Level;
@@ -243,7 +243,7 @@ impl Server {
     /// Reads the requests that the previous stop could not drain.
     fn load_orphans(&mut self) {
         let shard = &mut *self.shard;
-        let problem = match fs::read(shard.folder.join(ORPHANS)) {
+        let problem = match fs::read(shard.directory.join(ORPHANS)) {
             Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.log) => return,
             Ok(_) => "it is damaged".to_owned(),
             Err(error) if error.kind() == ErrorKind::NotFound => return,
@@ -256,12 +256,12 @@ impl Server {
 
     /// Saves the requests that have no result, or removes the file if there are none.
     fn save_orphans(&self) {
-        let folder = Folder(self.folder.clone());
+        let directory = Directory(self.directory.clone());
         let saved = self.site.save_orphans().map_or_else(
-            || folder.remove(ORPHANS),
+            || directory.remove(ORPHANS),
             |bytes| {
-                let file = folder.create(ORPHANS)?;
-                file.append(&bytes).and_then(|()| file.sync()).and_then(|()| folder.sync())
+                let file = directory.create(ORPHANS)?;
+                file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
             },
         );
         if let Err(error) = saved {

@@ -16,7 +16,7 @@ pub(crate) struct Confirmed {
 }
 
 impl Confirmed {
-    /// Creates the state of a site that has read this version from its folder.
+    /// Creates the state of a site that has read this version from its directory.
     pub(crate) const fn new(version: VersionVector) -> Self {
         Self { version, next: None }
     }

@@ -1,4 +1,4 @@
-//! Copies of the content. A site saves one in its data folder, sends one to a site that lacks more than the log has, and
+//! Copies of the content. A site saves one in its data directory, sends one to a site that lacks more than the log has, and
 //! receives one itself.
 
 mod rejoin;
@@ -15,7 +15,7 @@ use crate::site::{CopyStep, Effect, Now, Reason};
 
 pub(crate) use rejoin::Rejoin;
 
-/// The copies in the data folder. Each is named after the position up to which it covers the log.
+/// The copies in the data directory. Each is named after the position up to which it covers the log.
 #[derive(Default)]
 pub(crate) struct Copies {
     /// The unfinished copy, and the place at which its next piece begins.
@@ -26,7 +26,7 @@ pub(crate) struct Copies {
     /// The newest complete copy, and its size if it was made since the start.
     newest: u64,
     size: u64,
-    /// The first copy of content that came from another site. The folder needs it to be complete.
+    /// The first copy of content that came from another site. The directory needs it to be complete.
     awaited: Option<u64>,
     /// True if a copy must begin although the log is short.
     is_wanted: bool,
@@ -84,7 +84,7 @@ impl Copies {
 }
 
 impl Site {
-    /// Returns true while a copy for the data folder has further parts.
+    /// Returns true while a copy for the data directory has further parts.
     pub const fn is_copying(&self) -> bool {
         self.copies.unfinished.is_some()
     }
@@ -209,7 +209,7 @@ impl Site {
         self.accept_copy(name, (*copy, target), log, now, out)
     }
 
-    /// Replaces the content with a copy. The folder must have it before clients see it. Returns false if the copy lacks something.
+    /// Replaces the content with a copy. The directory must have it before clients see it. Returns false if the copy lacks something.
     pub(crate) fn use_copy(
         &mut self,
         copy: Store,
@@ -226,7 +226,7 @@ impl Site {
         is_used
     }
 
-    /// Lets clients use content that came from another site, once it is complete here and in the data folder.
+    /// Lets clients use content that came from another site, once it is complete here and in the data directory.
     pub(crate) fn open_if_complete(&mut self) {
         let is_complete = self.target.as_ref().is_some_and(|target| self.store.knows(target));
         let is_behind = self.journal.as_ref().is_some_and(crate::journal::Journal::is_incomplete);

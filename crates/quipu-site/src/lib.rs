@@ -55,14 +55,14 @@
 //!   `requests.rs`: the way of a task to its home, and of the reply back. `queue.rs`: clients that wait for an element.
 //! - `trade.rs`: stocks, whose pieces move to the site that has buyers.
 //! - `message.rs`: messages between sites.
-//! - `folder/`: reading, writing and repairing the data folder of a site.
+//! - `data_dir/`: reading, writing and repairing the data directory of a site.
 
 mod absence;
 mod clock;
 mod confirmed;
 mod copies;
+pub mod data_dir;
 mod duties;
-pub mod folder;
 mod homes;
 mod journal;
 mod log;

@@ -188,9 +188,9 @@ pub struct Hello {
     /// (format 4) ignores. It sends none itself.
     #[serde(skip, default = "first_release")]
     pub formats: (u8, u8),
-    /// The [number](crate::folder::identify) of the site's folder. It follows the formats.
+    /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.
     #[serde(skip)]
-    pub folder: u64,
+    pub directory: u64,
 }
 
 const fn first_release() -> (u8, u8) {
@@ -206,7 +206,7 @@ impl Hello {
         let mut bytes =
             postcard::to_extend(self, vec![Self::BEGIN]).expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
-        bytes.extend(self.folder.to_le_bytes());
+        bytes.extend(self.directory.to_le_bytes());
         bytes
     }
 
@@ -221,7 +221,8 @@ impl Hello {
                 let (mut hello, rest) = postcard::take_from_bytes::<Self>(hello).map_err(malformed)?;
                 if let [oldest, newest, ref rest @ ..] = *rest {
                     hello.formats = (oldest, newest);
-                    hello.folder = rest.first_chunk().map_or(0, |folder| u64::from_le_bytes(*folder));
+                    hello.directory =
+                        rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
                 }
                 Ok(hello)
             }
@@ -279,11 +280,19 @@ mod tests {
     fn formats_follow_what_the_first_release_reads() {
         let incarnation = ReplicaId::new(NodeName::new("paris"), 1);
         let (site, address, proof) = ("paris".to_owned(), "here".to_owned(), ByteBuf::new());
-        let hello =
-            Hello { site, incarnation, cluster: 1, address, challenge: 2, proof, formats: (4, 9), folder: 7 };
+        let hello = Hello {
+            site,
+            incarnation,
+            cluster: 1,
+            address,
+            challenge: 2,
+            proof,
+            formats: (4, 9),
+            directory: 7,
+        };
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
         let old = Hello::decode(&bytes[..bytes.len() - 10]);
-        assert_eq!(old, Ok(Hello { formats: (4, 4), folder: 0, ..hello }));
+        assert_eq!(old, Ok(Hello { formats: (4, 4), directory: 0, ..hello }));
     }
 }

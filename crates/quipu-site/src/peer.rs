@@ -164,7 +164,7 @@ impl Site {
             challenge,
             proof: proof.into(),
             formats: (OLDEST, self.settings.format),
-            folder: self.store.folder(),
+            directory: self.store.directory(),
         }
     }
 
@@ -203,7 +203,7 @@ impl Site {
         }
         self.forgotten.remove(&name);
         self.store.note_linked(name.as_str(), true);
-        self.store.note_folder(name.as_str(), theirs.folder);
+        self.store.note_directory(name.as_str(), theirs.directory);
         let peer = self.peers.entry(name).or_default();
         (peer.is_linked, peer.incarnation, peer.arrived) = (true, Some(theirs.incarnation), 0);
         (peer.reads, peer.rejoin) = (newest, Rejoin::new(ours == 0));
@@ -351,7 +351,7 @@ impl Site {
     }
 
     /// Returns true if a site lacks changes that the log no longer has, and nobody else has sent them for a while. This
-    /// happens if the site was forgotten and returns, or if its folder is an old copy.
+    /// happens if the site was forgotten and returns, or if its directory is an old copy.
     fn has_gap(&mut self, name: NodeName, log: &impl Log, now: Now) -> bool {
         let (is_loading, version) = (self.is_loading(), self.store.version());
         let Some(peer) = self.peers.get_mut(&name) else { return false };

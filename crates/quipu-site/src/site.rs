@@ -73,7 +73,7 @@ pub struct Settings {
     pub address: String,
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
-    /// The number of the cluster that the site founds if its folder is empty. Without one it joins the cluster of `peers`.
+    /// The number of the cluster that the site founds if its directory is empty. Without one it joins the cluster of `peers`.
     pub cluster: Option<std::num::NonZeroU64>,
     /// Least growth of the log after which a copy of the content is saved.
     pub copy_after: u64,
@@ -85,7 +85,7 @@ pub struct Settings {
     pub format: u8,
 }
 
-/// The content of a data folder.
+/// The content of a data directory.
 pub struct Opened {
     /// The store, which writes as a new incarnation.
     pub store: Store,
@@ -164,7 +164,7 @@ pub const IN_SYNC: &str = "in sync";
 /// The same, if the other site's host clock is wrong.
 pub const CLOCKS_DIFFER: &str = "in sync, but the clocks of the two sites differ by more than 10 seconds";
 
-/// A step of saving a copy of the content in the data folder.
+/// A step of saving a copy of the content in the data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CopyStep {
     /// Begin a copy. An unfinished one is given up.
@@ -194,10 +194,10 @@ pub enum Refusal {
 }
 
 impl Site {
-    /// Creates the machine after its folder was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
+    /// Creates the machine after its directory was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
     /// client: changes can still wait for it, if the log has a `FLUSHALL` whose author lacked what the copy has.
-    pub fn open(folder: Opened, settings: Settings, seed: u64) -> Self {
-        let Opened { store, waiting, copied } = folder;
+    pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
+        let Opened { store, waiting, copied } = directory;
         let version = store.version();
         let at_start = Some(version.clone());
         let journal = settings.address.strip_prefix(ON_JOURNAL).map(|rest| Journal::new(rest.is_empty()));

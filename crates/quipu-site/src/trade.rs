@@ -227,7 +227,7 @@ mod tests {
         let (mut paris, mut log, mut out) = (site("paris"), Unwritten(MemoryLog::default(), 0), Vec::new());
         assert_eq!(paris.link(&site("tokyo").hello(0, Vec::new())), Ok(true));
         paris.store.write_format(FORMAT);
-        paris.store.set_folders(vec![7]);
+        paris.store.set_directories(vec![7]);
         paris.store.execute(&[b"QUIPU.STOCK", b"ADD", b"tickets", b"5"], &mut Replies::default());
         paris.step(Input::Tick, &mut log, Now::default(), &mut out);
         log.1 = log.end();

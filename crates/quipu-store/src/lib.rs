@@ -39,7 +39,7 @@
 //! # Restarts
 //!
 //! Every start of a site writes under a new id, and a counter holds one sum for each id that stepped it. The site replaces
-//! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its folder
+//! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its directory
 //! could have been copied, and steps that both copies had folded would count twice once the sites are linked. Each incarnation of
 //! such a site adds 17 bytes to the counters that it steps.
 //!

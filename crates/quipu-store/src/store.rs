@@ -106,7 +106,7 @@ pub struct Store {
     pub(crate) lookups: Lookups,
     /// The time for which an id counts once, in milliseconds.
     id_time: u64,
-    folders: stock::Folders,
+    directories: stock::Directories,
     eviction: Eviction,
     save: Option<Box<save::Save>>,
     pub(crate) replay: replay::Replay,
@@ -158,7 +158,7 @@ impl Store {
             wrong_clocks: Vec::new(),
             lookups: Lookups::default(),
             id_time: ids::TIME,
-            folders: stock::Folders::new(me.incarnation),
+            directories: stock::Directories::new(me.incarnation),
             eviction: Eviction::default(),
             save: None,
             replay: replay::Replay::default(),

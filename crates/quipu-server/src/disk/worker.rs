@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-use quipu_site::folder::{Synced, Writer};
+use quipu_site::data_dir::{Synced, Writer};
 
 use super::{Job, LOOK_EVERY, Progress, State, lock};
 use crate::clock::instant;

@@ -1,4 +1,4 @@
-//! The files of Redis: RDB files, append-only files, and the folders in which Redis 7 keeps both.
+//! The files of Redis: RDB files, append-only files, and the directories in which Redis 7 keeps both.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -19,7 +19,7 @@ type Progress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 /// The result of a step. An error without a reason is an interruption.
 type Step = Result<(), Option<ImportError>>;
 
-/// Imports files, and folders with their manifest. A file that has only commands continues the one before it.
+/// Imports files, and directories with their manifest. A file that has only commands continues the one before it.
 pub fn import_files(
     import: &mut Import,
     paths: &[PathBuf],

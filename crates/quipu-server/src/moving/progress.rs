@@ -105,10 +105,10 @@ impl Following {
 impl Server {
     /// Begins to follow a Redis.
     pub(crate) fn follow(&mut self, source: Source) -> std::io::Result<()> {
-        let marker = self.folder.join(MARKER);
+        let marker = self.directory.join(MARKER);
         fs::write(&marker, source.to_string())?;
         fs::File::open(&marker)?.sync_all()?;
-        fs::File::open(&self.folder)?.sync_all()?;
+        fs::File::open(&self.directory)?.sync_all()?;
         let progress = Arc::new(Progress::default());
         let follower = Follower::new(source.clone(), Target::of(self), Arc::clone(&progress));
         spawn(move || follower.run());
@@ -125,7 +125,7 @@ impl Server {
     }
 
     fn interrupted_migration(&self) -> Option<String> {
-        let source = fs::read(self.folder.join(MARKER)).ok()?;
+        let source = fs::read(self.directory.join(MARKER)).ok()?;
         Some(format!(
             "a restart has ended the replication from {}: its later changes are missing",
             source.escape_ascii()
@@ -133,7 +133,7 @@ impl Server {
     }
 
     fn remove_marker(&self) {
-        match fs::remove_file(self.folder.join(MARKER)) {
+        match fs::remove_file(self.directory.join(MARKER)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 self.reports.tell(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
             }

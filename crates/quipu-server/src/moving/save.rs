@@ -17,7 +17,7 @@ use crate::resp;
 use crate::server::Server;
 use crate::shard::Handle;
 
-/// The name of the file in the data folder.
+/// The name of the file in the data directory.
 pub(crate) const NAME: &str = "dump.rdb";
 
 /// Size of the pieces in which the content is written; clients are served between them.
@@ -65,9 +65,9 @@ impl Saves {
 
 /// Saves the content whenever somebody requests it.
 pub(crate) async fn save_all(server: Rc<Handle>) {
-    let (wake, folder) = {
+    let (wake, directory) = {
         let server = server.borrow();
-        (Rc::clone(&server.saves.wake), server.folder.clone())
+        (Rc::clone(&server.saves.wake), server.directory.clone())
     };
     loop {
         while server.borrow().saves.is_running() {
@@ -76,7 +76,7 @@ pub(crate) async fn save_all(server: Rc<Handle>) {
                 sleep(PAUSE).await;
             }
             server.borrow_mut().begin_save();
-            let result = save(&server, folder.clone()).await;
+            let result = save(&server, directory.clone()).await;
             let mut server = server.borrow_mut();
             server.saves.ended = server.saves.begun;
             if result.is_ok() {
@@ -90,9 +90,9 @@ pub(crate) async fn save_all(server: Rc<Handle>) {
     }
 }
 
-async fn save(server: &Handle, folder: PathBuf) -> io::Result<()> {
+async fn save(server: &Handle, directory: PathBuf) -> io::Result<()> {
     let (sender, pieces) = sync_channel(WAITING);
-    let file = spawn_blocking(move || write(&folder, &pieces));
+    let file = spawn_blocking(move || write(&directory, &pieces));
     loop {
         let piece = server.borrow_mut().site.store.save_piece(PIECE);
         let Some(mut piece) = piece else {
@@ -117,14 +117,14 @@ async fn save(server: &Handle, folder: PathBuf) -> io::Result<()> {
 }
 
 /// Writes a file from its pieces. The old one stays until the new one is complete.
-fn write(folder: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
-    let unfinished = folder.join(format!("{NAME}-unfinished"));
-    let written = write_to(&unfinished, pieces).and_then(|()| fs::rename(&unfinished, folder.join(NAME)));
+fn write(directory: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+    let unfinished = directory.join(format!("{NAME}-unfinished"));
+    let written = write_to(&unfinished, pieces).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
         // It would keep a full disk full. The first error is the one to report.
         let _ = fs::remove_file(&unfinished);
     }
-    written.and_then(|()| File::open(folder)?.sync_all())
+    written.and_then(|()| File::open(directory)?.sync_all())
 }
 
 fn write_to(path: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
@@ -168,7 +168,7 @@ impl Server {
     pub(crate) fn open_saved(&mut self, out: &mut resp::Writer) {
         use quipu_store::Output;
         let open = || {
-            let file = File::open(self.folder.join(NAME))?;
+            let file = File::open(self.directory.join(NAME))?;
             let size = file.metadata()?.len();
             io::Result::Ok((file, size))
         };

@@ -60,7 +60,7 @@ pub(crate) struct Ranges {
     pub(crate) wanted: BTreeSet<u16>,
     /// The ranges whose clients it sends to others.
     leaving: BTreeSet<u16>,
-    /// The range that it gives up. No write is accepted there, even if the other server disappears: the folder is about to be removed.
+    /// The range that it gives up. No write is accepted there, even if the other server disappears: the directory is about to be removed.
     giving: Option<u16>,
     /// The tasks of each shard.
     pub(crate) tasks: SmallMap<u16, JoinHandle<()>>,

@@ -187,10 +187,10 @@ async fn is_taken_over(shard: &Handle) -> bool {
 /// Ends a shard whose changes all are at another site.
 async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     journal::leave(shard).await;
-    let (disk, folder) = {
+    let (disk, directory) = {
         let shard = shard.borrow();
         shard.reports.tell(Level::Notice, "this server has released it");
-        (shard.log.disk().clone(), shard.folder.clone())
+        (shard.log.disk().clone(), shard.directory.clone())
     };
     disk.finish().await;
     let tasks = server.borrow_mut().ranges.as_mut().and_then(|ranges| ranges.tasks.remove(&range));
@@ -208,7 +208,7 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
             .tell(Level::Warning, format!("the next start holds range {range} again: {error}"));
     }
     // If the range returns, it comes from the others.
-    if let Err(error) = std::fs::remove_dir_all(&folder) {
-        server.reports.tell(Level::Warning, format!("cannot remove `{}`: {error}", folder.display()));
+    if let Err(error) = std::fs::remove_dir_all(&directory) {
+        server.reports.tell(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
     }
 }

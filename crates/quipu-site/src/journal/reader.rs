@@ -29,7 +29,7 @@ impl Site {
             self.store.forget_ids(members, &VersionVector::default());
         }
         if let Some(journal) = &mut self.journal {
-            // The folder can be that of a member which will write again, and whose last frames the journal lacks.
+            // The directory can be that of a member which will write again, and whose last frames the journal lacks.
             let _ = journal.progress.pass_known(log);
             let needed = journal.needed(now.steady).min(self.copies.newest());
             out.push(Effect::DropLogBefore(needed));

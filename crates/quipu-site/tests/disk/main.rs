@@ -1,4 +1,4 @@
-//! Writing and opening folders on a simulated disk, which tears writes, loses what was not synced, fills up, and fails
+//! Writing and opening directories on a simulated disk, which tears writes, loses what was not synced, fills up, and fails
 //! syncs whose data is then lost although the next sync succeeds.
 //!
 //! `QUIPU_SEEDS=N` runs N seeds, and `QUIPU_SEED=N` only that one.
@@ -9,7 +9,7 @@
 mod simulated;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::folder::{
+use quipu_site::data_dir::{
     File as _, Files as _, Keeper, Sync, Writer, append_record, file_name, has_manifest, identify, open,
 };
 use quipu_store::{Cursor, Replies, Reply, Store};
@@ -18,7 +18,7 @@ use simulated::{Disk, Open};
 /// Number of seeds in an ordinary run.
 const SEEDS: u64 = 1_000;
 
-/// A process that counts in a folder.
+/// A process that counts in a directory.
 struct Process {
     store: Store,
     writer: Writer<Disk>,
@@ -164,7 +164,7 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn a_folder_keeps_what_was_confirmed_whatever_the_disk_does() {
+fn a_directory_keeps_what_was_confirmed_whatever_the_disk_does() {
     let seeds = match setting("QUIPU_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..setting("QUIPU_SEEDS").unwrap_or(SEEDS),
@@ -234,7 +234,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
 }
 
 #[test]
-fn a_copied_folder_has_another_number() {
+fn a_copied_directory_has_another_number() {
     let (disk, number) =
         (Disk::new(1), |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap());
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);

@@ -1,13 +1,13 @@
-//! A folder on a simulated disk, which loses whatever a real one may lose.
+//! A directory on a simulated disk, which loses whatever a real one may lose.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
 
-use quipu_site::folder::{File, Files};
+use quipu_site::data_dir::{File, Files};
 
-/// A folder. Clones share it.
+/// A directory. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Disk(Rc<RefCell<State>>);
 
@@ -77,7 +77,7 @@ impl Disk {
         self.0.borrow().faults
     }
 
-    /// Returns a copy of the folder, as processes see it.
+    /// Returns a copy of the directory, as processes see it.
     pub(crate) fn copy(&self) -> Self {
         let mut state = self.0.borrow().clone();
         for node in &mut state.nodes {

@@ -2,7 +2,7 @@
 
 use quipu_store::{FORMAT, OLDEST};
 
-use crate::disk::Folder;
+use crate::disk::Directory;
 use crate::expiry::SKEW;
 use crate::misdeeds::Misdeed;
 use crate::world::World;
@@ -29,7 +29,7 @@ pub(crate) struct Class {
 
 impl Class {
     /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their logs.
-    pub(crate) const fn loses_folders(self) -> bool {
+    pub(crate) const fn loses_directories(self) -> bool {
         matches!(self.event, Event::Backup | Event::Damage)
     }
 }
@@ -54,9 +54,9 @@ pub(crate) enum Event {
     Cut,
     /// A bit of a stopped site's log changes.
     Damage,
-    /// A folder is replaced with an earlier copy.
+    /// A directory is replaced with an earlier copy.
     Backup,
-    /// A copy of a folder runs as another site, at first alone.
+    /// A copy of a directory runs as another site, at first alone.
     Twin,
     /// A site is away for long, and the others forget it.
     Forget,
@@ -78,7 +78,7 @@ pub(crate) enum Event {
     Fallback,
     /// A site changes between links and the journal.
     Switch,
-    /// Sites have no disks: whoever is killed begins with an empty folder.
+    /// Sites have no disks: whoever is killed begins with an empty directory.
     Diskless,
 }
 
@@ -304,11 +304,11 @@ impl World {
         self.commit(site);
         self.stop(site);
         if self.class.power {
-            self.places[site].folder.cut_power(&mut self.rng);
-            self.places[site].folder.set_failing(self.rng.usize(2..8));
+            self.places[site].directory.cut_power(&mut self.rng);
+            self.places[site].directory.set_failing(self.rng.usize(2..8));
         }
         if self.class.event == Event::Diskless {
-            self.places[site].folder = Folder::default();
+            self.places[site].directory = Directory::default();
         }
         self.tell(|| format!("s{site} crashes"));
     }
@@ -328,15 +328,15 @@ impl World {
                 // The content must exist somewhere else.
                 if self.open_sites().len() == self.class.sites {
                     self.crash(site);
-                    let mut folder = std::mem::take(&mut self.places[site].folder);
-                    folder.damage(&mut self.rng);
+                    let mut directory = std::mem::take(&mut self.places[site].directory);
+                    directory.damage(&mut self.rng);
                     // Damage to the last record looks like an incomplete write.
-                    self.lose_folder(site, folder);
+                    self.lose_directory(site, directory);
                 }
             }
             Event::Backup if self.class.clients == Clients::Homes => self.restore_home(site),
             Event::Backup => self.restore(site),
-            Event::Twin if self.places.len() < 5 => self.copy_folder(site),
+            Event::Twin if self.places.len() < 5 => self.copy_directory(site),
             Event::Forget => self.leave_or_return(),
             Event::Split => self.split_or_heal(),
             Event::Join if self.class.journal && self.rng.bool() => {
@@ -345,7 +345,7 @@ impl World {
                 self.tell(|| "some minutes pass".to_owned());
             }
             Event::Join if self.places.len() < 5 + usize::from(self.class.journal) => {
-                let site = self.add_place(Folder::default());
+                let site = self.add_place(Directory::default());
                 self.start(site);
             }
             Event::Clock => {
@@ -426,27 +426,27 @@ impl World {
         self.tell(|| format!("s{site} is cut off ({kind})"));
     }
 
-    /// Makes a backup of a folder, or replaces the folder with its backup.
+    /// Makes a backup of a directory, or replaces the directory with its backup.
     pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
         let Some(backup) = self.places[site].backup.take() else {
-            self.places[site].backup = Some(self.places[site].folder.copy());
+            self.places[site].backup = Some(self.places[site].directory.copy());
             return;
         };
         self.tell(|| format!("s{site} is restored from a backup"));
         self.stop(site);
-        self.lose_folder(site, backup);
+        self.lose_directory(site, backup);
         self.start(site);
     }
 
-    /// Starts a copy of a site's folder as a site of its own. At first it is cut off.
-    fn copy_folder(&mut self, site: usize) {
+    /// Starts a copy of a site's directory as a site of its own. At first it is cut off.
+    fn copy_directory(&mut self, site: usize) {
         self.commit(site);
         if self.site(site).is_loading() {
             return;
         }
-        let folder = self.places[site].folder.copy();
-        let twin = self.add_place(folder);
+        let directory = self.places[site].directory.copy();
+        let twin = self.add_place(directory);
         // The copy first runs under the name of the original.
         let name = self.places[site].name.clone();
         self.places[twin].name = name;

@@ -136,7 +136,7 @@ impl World {
 
     /// Changes a sorted set, or a bit of a string.
     fn score(&mut self, site: usize) {
-        // Known limit: nobody counts on a site that begins alone with a copied or an earlier folder. If it removes a string before it has
+        // Known limit: nobody counts on a site that begins alone with a copied or an earlier directory. If it removes a string before it has
         // seen all old bits, some of those that it had seen stay.
         if self.rng.u8(..3) == 0 && !matches!(self.class.event, Event::Twin | Event::Backup) {
             return self.set_bit(site);

@@ -1,7 +1,7 @@
-//! A site's data folder on the simulated disk, written and opened by the code of the server.
+//! A site's data directory on the simulated disk, written and opened by the code of the server.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::folder::{
+use quipu_site::data_dir::{
     Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, is_behind, mark_behind,
     open, record, records,
 };
@@ -10,10 +10,10 @@ use quipu_store::Frame;
 
 use crate::simulated::Disk;
 
-/// A data folder, and its log as the machine sees it.
-pub(crate) struct Folder {
+/// A data directory, and its log as the machine sees it.
+pub(crate) struct Directory {
     disk: Disk,
-    pub(crate) log: FolderLog,
+    pub(crate) log: DirectoryLog,
     keeper: Keeper<Disk>,
     copied: u64,
     /// The latest incarnation, for a world that uses it again.
@@ -21,7 +21,7 @@ pub(crate) struct Folder {
 }
 
 /// A log whose frames are also kept in memory.
-pub(crate) struct FolderLog {
+pub(crate) struct DirectoryLog {
     writer: Writer<Disk>,
     pub(crate) frames: Vec<Kept>,
 }
@@ -34,24 +34,24 @@ pub(crate) struct Kept {
     since: u64,
 }
 
-impl Default for Folder {
+impl Default for Directory {
     fn default() -> Self {
         Self::new(Disk::new(0))
     }
 }
 
-impl Folder {
+impl Directory {
     fn new(disk: Disk) -> Self {
-        let log = FolderLog { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
+        let log = DirectoryLog { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
         Self { keeper: Keeper::new(disk.clone(), None), disk, log, copied: 0, incarnation: None }
     }
 
-    /// Returns a copy of the folder, which nobody uses.
+    /// Returns a copy of the directory, which nobody uses.
     pub(crate) fn copy(&self) -> Self {
         Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
     }
 
-    /// Reads the folder. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a
+    /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a
     /// wrong checksum.
     pub(crate) fn open(
         &mut self,
@@ -68,7 +68,7 @@ impl Folder {
         let mut found = open(&self.disk, me, incarnation)?;
         let numbers =
             std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
-        found.content.store.set_folders(numbers.expect("some attempt succeeds"));
+        found.content.store.set_directories(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.copy);
         self.copied = found.content.copied;
         self.log.writer = Writer::new(self.disk.clone(), found.tail);
@@ -157,7 +157,7 @@ impl Folder {
     }
 }
 
-impl FolderLog {
+impl DirectoryLog {
     /// Reads all frames from the files.
     fn read_frames(&mut self, disk: &Disk) {
         self.frames.clear();
@@ -178,7 +178,7 @@ impl FolderLog {
     }
 }
 
-impl Log for FolderLog {
+impl Log for DirectoryLog {
     fn begin(&self) -> u64 {
         self.writer.logs().first().copied().unwrap_or(0)
     }

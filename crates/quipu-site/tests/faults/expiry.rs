@@ -19,7 +19,7 @@ pub(crate) const SKEW: u64 = 4_000;
 const INTERVAL: u64 = 200;
 
 impl World {
-    /// Sets clocks that differ, and lets each folder have changes of the newest format. Its rules then hold after any restart.
+    /// Sets clocks that differ, and lets each directory have changes of the newest format. Its rules then hold after any restart.
     pub(crate) fn begin_expiry(&mut self) {
         for at in 0..self.places.len() {
             let half = SKEW.cast_signed() / 2;

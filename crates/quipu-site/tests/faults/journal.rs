@@ -4,7 +4,7 @@ use quipu_crdt::NodeName;
 use quipu_site::{Ask, CopyStep, Input, Posted, Told};
 
 use crate::classes::Event;
-use crate::disk::Folder;
+use crate::disk::Directory;
 use crate::world::{Place, World};
 
 /// Most messages that one answer has.
@@ -216,8 +216,8 @@ impl World {
 
     /// Returns the number of a site's last change that the journal has.
     pub(crate) fn last_in_journal(&self, at: usize) -> u64 {
-        let Place { site: Some(site), folder, .. } = &self.places[at] else { return 0 };
-        folder.last_before(site.known_to_journal().unwrap_or(0), site.store.id())
+        let Place { site: Some(site), directory, .. } = &self.places[at] else { return 0 };
+        directory.last_before(site.known_to_journal().unwrap_or(0), site.store.id())
     }
 
     /// Lets a new site join while all others are stopped.
@@ -230,7 +230,7 @@ impl World {
         }
         let version = self.site(0).store.version();
         (0..self.places.len()).for_each(|at| self.stop(at));
-        let at = self.add_place(Folder::default());
+        let at = self.add_place(Directory::default());
         self.start(at);
         for _ in 0..100 {
             self.now += 200;
@@ -246,7 +246,7 @@ impl World {
 
     /// Starts a site that only reads the journal.
     pub(crate) fn add_reader(&mut self) {
-        let at = self.add_place(Folder::default());
+        let at = self.add_place(Directory::default());
         self.places[at].only_reads = true;
         self.start(at);
     }

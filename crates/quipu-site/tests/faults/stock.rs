@@ -130,14 +130,14 @@ impl World {
         match reply {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
-                let position = self.places[at].folder.log.end();
+                let position = self.places[at].directory.log.end();
                 self.trade.unsaved.push(Sale { site: at, key, count, position });
                 let left = self.trade.left(key);
                 let others = self.trade.waiting.values_mut().filter(|other| other.key == key);
                 others.for_each(|other| other.least = other.least.min(left - other.added));
             }
             Some(Reply::Error(error)) if error.starts_with("SOLDOUT") => {
-                // Nobody can sell the part of a copied folder or a forgotten site.
+                // Nobody can sell the part of a copied directory or a forgotten site.
                 let is_whole = !matches!(self.class.event, Event::Backup | Event::Twin | Event::Forget);
                 if is_whole && least.min(self.trade.left(key) - added) >= count {
                     self.problem.get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
@@ -150,8 +150,8 @@ impl World {
 
     /// Syncs sales and gifts, one of so many times.
     pub(crate) fn save_trade(&mut self, at: usize, one_of: u8) {
-        let Place { folder, site, .. } = &self.places[at];
-        if site.as_ref().is_some_and(|site| site.has_unsynced_trade(&folder.log))
+        let Place { directory, site, .. } = &self.places[at];
+        if site.as_ref().is_some_and(|site| site.has_unsynced_trade(&directory.log))
             && self.rng.u8(..one_of) == 0
         {
             self.sync(at);
@@ -160,7 +160,7 @@ impl World {
 
     /// Delivers the replies to buyers whose sales are on disk.
     pub(crate) fn hand_over_pieces(&mut self, at: usize) {
-        let synced = self.places[at].folder.log.synced();
+        let synced = self.places[at].directory.log.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced;
         for sale in self.trade.unsaved.extract_if(.., is_saved) {
             self.trade.counts[sale.key].sold += sale.count;
@@ -224,7 +224,7 @@ impl World {
             if rest.left() > 0 {
                 return Err(format!("{rest:?} of {name} cannot be sold at s{at}"));
             }
-            // Copied folders and forgotten sites leave parts that nobody can sell.
+            // Copied directories and forgotten sites leave parts that nobody can sell.
             let is_lost = sold + unknown + rest.lost < added && self.class.event != Event::Backup;
             if sold > added || is_lost {
                 return Err(format!("{counts:?} do not fit for {name}, of which {} are lost", rest.lost));

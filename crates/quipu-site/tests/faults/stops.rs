@@ -26,7 +26,7 @@ impl World {
 
     /// Waits until the linked sites have the log of a site that stops.
     pub(crate) fn hand_log_over(&mut self, at: usize) {
-        let end = quipu_site::Log::end(&self.places[at].folder.log);
+        let end = quipu_site::Log::end(&self.places[at].directory.log);
         self.run_until("the linked sites have the log", |world| {
             world.site(at).peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
         });

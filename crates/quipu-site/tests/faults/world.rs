@@ -10,7 +10,7 @@ use quipu_site::{Effect, Input, Log as _, Now, ON_JOURNAL, Settings, Site};
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
 use crate::classes::{Class, Clients, Event};
-use crate::disk::Folder;
+use crate::disk::Directory;
 use crate::history::History;
 use crate::homes::Handed;
 use crate::journal::Journal;
@@ -24,7 +24,7 @@ const PIECE: usize = 100;
 /// is not kept for a site that was forgotten.
 const RECENT: usize = 1000;
 
-/// Time for which ids are remembered if no folder can lose them, in milliseconds.
+/// Time for which ids are remembered if no directory can lose them, in milliseconds.
 const IDS: u64 = 100;
 
 pub(crate) struct World {
@@ -46,7 +46,7 @@ pub(crate) struct World {
     links: BTreeSet<(usize, usize)>,
     /// Directions that lose everything, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
-    /// The incarnations of copied folders that ran under the name of the original. They are no members.
+    /// The incarnations of copied directories that ran under the name of the original. They are no members.
     pub(crate) copies: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
@@ -61,12 +61,12 @@ pub(crate) struct World {
 /// A machine with a disk, on which a site may run.
 pub(crate) struct Place {
     pub(crate) name: String,
-    pub(crate) folder: Folder,
+    pub(crate) directory: Directory,
     pub(crate) site: Option<Site>,
     /// The wall clock's lead over the world's time.
     pub(crate) lead: i64,
-    /// An earlier copy of the folder.
-    pub(crate) backup: Option<Folder>,
+    /// An earlier copy of the directory.
+    pub(crate) backup: Option<Directory>,
     /// The newest format of the release that is installed.
     pub(crate) format: u8,
     /// The sites that it joins when it starts without content.
@@ -99,13 +99,14 @@ impl World {
             problem: None,
             story: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
         };
-        world.add_place(Folder::default());
+        world.add_place(Directory::default());
         world.start(0);
         world.sync(0);
         for at in 1..class.sites {
             // The first sites begin with the same content.
-            let folder = if class.journal { Folder::default() } else { world.places[0].folder.copy() };
-            world.add_place(folder);
+            let directory =
+                if class.journal { Directory::default() } else { world.places[0].directory.copy() };
+            world.add_place(directory);
             world.start(at);
             world.sync(at);
             (0..at).for_each(|other| world.connect(at, other));
@@ -130,7 +131,7 @@ impl World {
         }
     }
 
-    pub(crate) fn add_place(&mut self, folder: Folder) -> usize {
+    pub(crate) fn add_place(&mut self, directory: Directory) -> usize {
         let at = self.places.len();
         // A new site joins through any other one.
         let peers = (0..at.max(2)).filter(|other| *other != at).map(|other| other.to_string()).collect();
@@ -140,7 +141,7 @@ impl World {
         let format = if is_old { OLDEST } else { FORMAT };
         self.places.push(Place {
             name,
-            folder,
+            directory,
             site: None,
             lead: 0,
             backup: None,
@@ -170,17 +171,17 @@ impl World {
         Now { wall: self.now.saturating_add_signed(self.places[at].lead), steady: self.now }
     }
 
-    /// Starts a site. A damaged folder is replaced with an empty one, as the server's message says.
+    /// Starts a site. A damaged directory is replaced with an empty one, as the server's message says.
     pub(crate) fn start(&mut self, at: usize) {
         let (incarnation, wall) = (self.rng.u64(1..), self.clocks(at).wall);
         let mode =
             (self.misdeed == Some(Misdeed::ReusesIncarnation), self.misdeed == Some(Misdeed::MendsChecksums));
         let place = &mut self.places[at];
-        let mut opened = place.folder.open(&place.name, incarnation, mode);
+        let mut opened = place.directory.open(&place.name, incarnation, mode);
         if opened.is_err() {
-            self.lose_folder(at, Folder::default());
+            self.lose_directory(at, Directory::default());
             let place = &mut self.places[at];
-            opened = place.folder.open(&place.name, incarnation, mode);
+            opened = place.directory.open(&place.name, incarnation, mode);
         }
         let mut opened = opened.expect("an empty folder is not damaged");
         opened.store.set_time(wall);
@@ -203,7 +204,7 @@ impl World {
             format: self.places[at].format,
         };
         let mut site = Site::open(opened, settings, incarnation);
-        if self.places[at].folder.is_behind() {
+        if self.places[at].directory.is_behind() {
             site.note_behind();
         }
         self.tell(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
@@ -214,9 +215,9 @@ impl World {
         self.commit_expired(at);
     }
 
-    /// Replaces a folder. What only the old one had may be missing from now on.
-    pub(crate) fn lose_folder(&mut self, at: usize, folder: Folder) {
-        self.places[at].folder = folder;
+    /// Replaces a directory. What only the old one had may be missing from now on.
+    pub(crate) fn lose_directory(&mut self, at: usize, directory: Directory) {
+        self.places[at].directory = directory;
         let others = self.running().into_iter().filter(|other| *other != at);
         let versions: Vec<VersionVector> =
             others.collect::<Vec<_>>().into_iter().map(|other| self.site(other).store.version()).collect();
@@ -254,10 +255,10 @@ impl World {
     /// Does the same and returns the new frames.
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
-        let Place { folder, site, .. } = &mut self.places[at];
-        let from = folder.log.frames.len();
-        site.as_mut().expect("the site runs").commit(&mut folder.log, now);
-        folder.since(from)
+        let Place { directory, site, .. } = &mut self.places[at];
+        let from = directory.log.frames.len();
+        site.as_mut().expect("the site runs").commit(&mut directory.log, now);
+        directory.since(from)
     }
 
     /// Records what new frames of the log mean for the history. `version` is that before them.
@@ -280,7 +281,7 @@ impl World {
     /// Makes the log durable, and acknowledges the operations in it.
     pub(crate) fn sync(&mut self, at: usize) {
         self.commit(at);
-        self.places[at].folder.sync();
+        self.places[at].directory.sync();
         self.acknowledge(at);
         self.hand_over_pieces(at);
     }
@@ -300,10 +301,10 @@ impl World {
         let (now, incarnation, version) =
             (self.clocks(at), self.site(at).store.id(), self.site(at).store.version());
         let was_loading = self.site(at).is_loading();
-        let Place { folder, site, .. } = &mut self.places[at];
-        let (from, mut effects) = (folder.log.frames.len(), Vec::new());
-        site.as_mut().expect("the site runs").step(input, &mut folder.log, now, &mut effects);
-        let new = folder.since(from);
+        let Place { directory, site, .. } = &mut self.places[at];
+        let (from, mut effects) = (directory.log.frames.len(), Vec::new());
+        site.as_mut().expect("the site runs").step(input, &mut directory.log, now, &mut effects);
+        let new = directory.since(from);
         self.note_frames(at, new, incarnation, version);
         if self.site(at).store.id() != incarnation {
             self.end_incarnation(incarnation, &effects);
@@ -348,7 +349,7 @@ impl World {
                 }
             }
             Effect::Copy(step) => {
-                if let Some((position, size)) = self.places[at].folder.save(step) {
+                if let Some((position, size)) = self.places[at].directory.save(step) {
                     self.acknowledge(at);
                     self.step(at, Input::Copied(position, size));
                 }
@@ -356,10 +357,10 @@ impl World {
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::Journal(ask) => self.ask_engine(at, ask),
-            Effect::DropLogBefore(position) => self.places[at].folder.drop_log_before(position),
+            Effect::DropLogBefore(position) => self.places[at].directory.drop_log_before(position),
             Effect::Tell(name, state) => {
                 self.has_merged |= state.ends_with("merging");
-                if self.has_merged && !self.class.loses_folders() && self.class.event != Event::Split {
+                if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {
                     self.problem.get_or_insert(format!("s{at} merges snapshots although no log was lost"));
                 }
                 self.tell(|| format!("s{at} tells of {name}: {state}"));
@@ -409,12 +410,12 @@ impl World {
         self.step(at, Input::Tick);
         self.commit_expired(at);
         if !self.site(at).is_behind() {
-            self.places[at].folder.note_caught_up();
+            self.places[at].directory.note_caught_up();
         }
         if self.misdeed == Some(Misdeed::DropsLog) {
-            let folder = &mut self.places[at].folder;
-            let covered = folder.copied();
-            folder.drop_log_before(covered);
+            let directory = &mut self.places[at].directory;
+            let covered = directory.copied();
+            directory.drop_log_before(covered);
         }
         if self.site(at).is_copying() {
             self.step(at, Input::CopyRoom);
@@ -439,11 +440,11 @@ impl World {
         }
         for round in 0..300 {
             self.now += 200;
-            // If both sites of a link lost what their folders had, only the operator can help.
-            let may_help = self.class.loses_folders() && round > 100;
+            // If both sites of a link lost what their directories had, only the operator can help.
+            let may_help = self.class.loses_directories() && round > 100;
             if let Some(at) = self.hopeless.take().filter(|_| may_help) {
                 self.stop(at);
-                self.lose_folder(at, Folder::default());
+                self.lose_directory(at, Directory::default());
                 self.start(at);
             }
             for at in self.running() {
@@ -465,7 +466,7 @@ impl World {
         }
         let state = |at: usize| {
             let site = self.places[at].site.as_ref()?;
-            let (loads, begin) = (site.is_loading(), self.places[at].folder.log.begin());
+            let (loads, begin) = (site.is_loading(), self.places[at].directory.log.begin());
             let links: Vec<_> =
                 site.peers().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| name).collect();
             Some(format!(

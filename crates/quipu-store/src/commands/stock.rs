@@ -57,7 +57,7 @@ pub(super) fn stock(
         }
         [action, _, count] if is(action, "add") => {
             let count = pieces(count)?;
-            if store.folder() == 0 {
+            if store.directory() == 0 {
                 return Err(Failure::new(
                     "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
                 ));
@@ -82,7 +82,7 @@ pub(super) fn stock(
             if stock.here < count {
                 return Err(Failure::from(format!("ERR this site has only {} to give", stock.here)));
             }
-            if store.linked_folder(site).is_none() {
+            if store.linked_directory(site).is_none() {
                 return Err(Failure::new("ERR no linked site has this name: QUIPU.MEMBERS lists the sites"));
             }
             if !store.give_stock(key, count, site) {

@@ -1,10 +1,10 @@
 //! Stocks that several sites sell from without ever selling a piece twice.
 //!
-//! A stock is a hash. Each field is the part of one data folder, such as `paris:8f3a12bc01234567`, and counts the pieces
-//! that may be sold there. Only the site that runs with the folder takes from its part. Others can add to it, so a site never knows too much of its
+//! A stock is a hash. Each field is the part of one data directory, such as `paris:8f3a12bc01234567`, and counts the pieces
+//! that may be sold there. Only the site that runs with the directory takes from its part. Others can add to it, so a site never knows too much of its
 //! own part, and the sum of all parts is what is left.
 //!
-//! A part belongs to a folder and not to a name: a copied folder has the same name, and must not sell the same pieces.
+//! A part belongs to a directory and not to a name: a copied directory has the same name, and must not sell the same pieces.
 //!
 //! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it. Since format 6, each piece
 //! therefore belongs to a *generation*. The first `ADD` writes its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of
@@ -32,12 +32,12 @@ const DIGITS: usize = 12;
 /// is from a clock that was wrong.
 const MAX_WAIT: u64 = 20_000;
 
-/// The data folders from whose parts sites sell.
+/// The data directories from whose parts sites sell.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Folders {
-    /// The numbers of this site's folder, and of those that it has replaced.
+pub(crate) struct Directories {
+    /// The numbers of this site's directory, and of those that it has replaced.
     own: Vec<u64>,
-    /// The folder of each site that was linked since the start.
+    /// The directory of each site that was linked since the start.
     others: BTreeMap<String, u64>,
     /// True if pieces were sold or given away since the latest look.
     has_traded: bool,
@@ -50,7 +50,7 @@ pub struct Stock {
     pub here: i64,
     /// The parts of the other members.
     pub others: BTreeMap<String, i64>,
-    /// The pieces that nobody can sell: those of copied folders and forgotten sites, and those added to a stock that was removed.
+    /// The pieces that nobody can sell: those of copied directories and forgotten sites, and those added to a stock that was removed.
     pub lost: i64,
 }
 
@@ -65,11 +65,11 @@ struct Parts {
     removed: i64,
 }
 
-/// The pieces of one generation that may be sold with one folder.
+/// The pieces of one generation that may be sold with one directory.
 struct Part {
-    /// The site that ran with the folder when the part was made.
+    /// The site that ran with the directory when the part was made.
     site: String,
-    folder: u64,
+    directory: u64,
     /// The name of the marker, or an empty one if the stock is older than format 6.
     generation: String,
     count: i64,
@@ -78,12 +78,12 @@ struct Part {
 impl Part {
     /// Returns the name of the field.
     fn name(&self) -> String {
-        name_of(&self.site, self.folder, &self.generation)
+        name_of(&self.site, self.directory, &self.generation)
     }
 }
 
-impl Folders {
-    /// Creates the state of a site whose folder has no number yet.
+impl Directories {
+    /// Creates the state of a site whose directory has no number yet.
     pub(crate) fn new(number: u64) -> Self {
         Self { own: vec![number], ..Self::default() }
     }
@@ -112,26 +112,26 @@ impl Stock {
 }
 
 impl Store {
-    /// Sets the numbers of this site's data folder, and of those that it has replaced. The site must know every sale from the parts of
-    /// these folders, and no other site may use them. Without this call, each incarnation has a new folder.
-    pub fn set_folders(&mut self, numbers: Vec<u64>) {
-        self.folders.own = numbers;
+    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know every sale from the parts of
+    /// these directories, and no other site may use them. Without this call, each incarnation has a new directory.
+    pub fn set_directories(&mut self, numbers: Vec<u64>) {
+        self.directories.own = numbers;
     }
 
-    /// Returns the number of this site's data folder.
-    pub fn folder(&self) -> u64 {
-        self.folders.own.first().copied().unwrap_or(0)
+    /// Returns the number of this site's data directory.
+    pub fn directory(&self) -> u64 {
+        self.directories.own.first().copied().unwrap_or(0)
     }
 
-    /// Notes the number of a linked site's data folder.
-    pub fn note_folder(&mut self, site: &str, number: u64) {
-        self.folders.others.insert(site.to_owned(), number);
+    /// Notes the number of a linked site's data directory.
+    pub fn note_directory(&mut self, site: &str, number: u64) {
+        self.directories.others.insert(site.to_owned(), number);
     }
 
     /// Returns true if pieces were sold or given away since the last call. The log must be synced before others learn of it, because
     /// after a power cut the site would sell them again.
     pub const fn take_traded(&mut self) -> bool {
-        std::mem::replace(&mut self.folders.has_traded, false)
+        std::mem::replace(&mut self.directories.has_traded, false)
     }
 
     /// Returns a stock. Without the key there is nothing left.
@@ -139,9 +139,9 @@ impl Store {
         let Parts { valid, removed, .. } = self.parts(name)?;
         let others = lean::collect(self.other_sites().map(|site| (site, 0)));
         let mut stock = Stock { here: 0, others, lost: removed.max(0) };
-        for Part { site, folder, count, .. } in valid {
-            let sum = match self.owner_of(&site, folder).and_then(|owner| stock.others.get_mut(owner)) {
-                _ if self.folders.own.contains(&folder) => &mut stock.here,
+        for Part { site, directory, count, .. } in valid {
+            let sum = match self.owner_of(&site, directory).and_then(|owner| stock.others.get_mut(owner)) {
+                _ if self.directories.own.contains(&directory) => &mut stock.here,
                 Some(others) => others,
                 None => &mut stock.lost,
             };
@@ -179,7 +179,7 @@ impl Store {
             }
             None => self.begin_generation(name),
         };
-        let field = name_of(self.id().node.as_str(), self.folder(), &generation);
+        let field = name_of(self.id().node.as_str(), self.directory(), &generation);
         // What is missing was sold from a stock that others had removed.
         let missing = valid.iter().find(|part| part.name() == field).map_or(0, |part| part.count.min(0));
         self.step_field(name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
@@ -198,24 +198,24 @@ impl Store {
                 count -= taken;
             }
         }
-        self.folders.has_traded = true;
+        self.directories.has_traded = true;
         Some(all)
     }
 
     /// Moves pieces from this site's part to that of another site. Returns false if the other site is not linked, or this one has too
     /// few for now.
     pub fn give_stock(&mut self, name: &[u8], count: i64, site: &str) -> bool {
-        let Some(folder) = self.linked_folder(site) else { return false };
+        let Some(directory) = self.linked_directory(site) else { return false };
         let Some(taken) = self.take_stock(name, count) else { return false };
         for (generation, count) in taken {
-            self.step_field(name, name_of(site, folder, &generation).as_bytes(), Number::from(count));
+            self.step_field(name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
         }
         true
     }
 
-    /// Returns the folder of a linked site. An earlier release has none.
-    pub(crate) fn linked_folder(&self, site: &str) -> Option<u64> {
-        self.folders.others.get(site).copied().filter(|folder| *folder > 0 && self.is_present(site))
+    /// Returns the directory of a linked site. An earlier release has none.
+    pub(crate) fn linked_directory(&self, site: &str) -> Option<u64> {
+        self.directories.others.get(site).copied().filter(|directory| *directory > 0 && self.is_present(site))
     }
 
     /// Refuses another name for a stock of which others have pieces. They could be selling these under the old name.
@@ -227,7 +227,7 @@ impl Store {
         match parts
             .valid
             .iter()
-            .find(|part| part.count > 0 && !self.folders.own.contains(&part.folder) && is_part(part))
+            .find(|part| part.count > 0 && !self.directories.own.contains(&part.directory) && is_part(part))
         {
             Some(Part { site, .. }) => Err(Failure::from(format!(
                 "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
@@ -247,7 +247,7 @@ impl Store {
             self.clear_field(name, part.name().as_bytes());
             self.step_field(
                 name,
-                name_of(&part.site, part.folder, &generation).as_bytes(),
+                name_of(&part.site, part.directory, &generation).as_bytes(),
                 Number::from(part.count),
             );
         }
@@ -262,7 +262,9 @@ impl Store {
     fn parts_for(&self, name: &[u8], count: i64) -> Option<Vec<Part>> {
         let mut own = self.parts(name).ok()?.valid;
         own.retain(|part| {
-            part.count > 0 && self.folders.own.contains(&part.folder) && self.has_reached(&part.generation)
+            part.count > 0
+                && self.directories.own.contains(&part.directory)
+                && self.has_reached(&part.generation)
         });
         (own.iter().fold(0, |sum: i64, part| sum.saturating_add(part.count)) >= count).then_some(own)
     }
@@ -293,7 +295,7 @@ impl Store {
     /// Writes the marker of a new generation, and returns its name.
     fn begin_generation(&mut self, name: &[u8]) -> String {
         let mask = (1 << (4 * DIGITS)) - 1;
-        let (time, random) = (interval(self.now).max(self.passed(name)), self.rng.u64(..) ^ self.folder());
+        let (time, random) = (interval(self.now).max(self.passed(name)), self.rng.u64(..) ^ self.directory());
         let marker = format!("@{:0DIGITS$x}{:0DIGITS$x}", time & mask, random & mask);
         self.write_field(name, marker.as_bytes(), b"0");
         marker
@@ -305,10 +307,12 @@ impl Store {
         beginning_of(generation).is_none_or(|time| time <= self.now || time - self.now > MAX_WAIT)
     }
 
-    /// Returns the site that runs with a folder, if that is known. `site` is the one that ran with it when its part was made.
-    fn owner_of<'a>(&'a self, site: &'a str, folder: u64) -> Option<&'a str> {
-        let owner = self.folders.others.iter().find(|(_, known)| **known == folder);
-        owner.map(|(site, _)| &**site).or_else(|| (!self.folders.others.contains_key(site)).then_some(site))
+    /// Returns the site that runs with a directory, if that is known. `site` is the one that ran with it when its part was made.
+    fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
+        let owner = self.directories.others.iter().find(|(_, known)| **known == directory);
+        owner
+            .map(|(site, _)| &**site)
+            .or_else(|| (!self.directories.others.contains_key(site)).then_some(site))
     }
 
     /// Returns the names of the other members and of all linked sites.
@@ -333,17 +337,17 @@ pub(super) fn is_stock(object: &Object) -> bool {
     counters.any(|(field, _)| std::str::from_utf8(field).is_ok_and(|field| part_of(field, 0).is_some()))
 }
 
-fn name_of(site: &str, folder: u64, generation: &str) -> String {
-    format!("{site}:{folder:016x}{generation}")
+fn name_of(site: &str, directory: u64, generation: &str) -> String {
+    format!("{site}:{directory:016x}{generation}")
 }
 
 /// Reads the field of a part.
 fn part_of(field: &str, count: i64) -> Option<Part> {
     let (site, rest) = field.rsplit_once(':')?;
-    let (folder, generation) = rest.split_at_checked(16)?;
-    let folder = u64::from_str_radix(folder, 16).ok()?;
+    let (directory, generation) = rest.split_at_checked(16)?;
+    let directory = u64::from_str_radix(directory, 16).ok()?;
     let is_valid = generation.is_empty() || beginning_of(generation).is_some();
-    is_valid.then(|| Part { site: site.to_owned(), folder, generation: generation.to_owned(), count })
+    is_valid.then(|| Part { site: site.to_owned(), directory, generation: generation.to_owned(), count })
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.

@@ -116,7 +116,7 @@ impl Store {
         self.seal();
         (self.now, self.lag, self.id_time) = (old.now, old.lag, old.id_time);
         self.decisions.linked = std::mem::take(&mut old.decisions.linked);
-        self.folders = std::mem::take(&mut old.folders);
+        self.directories = std::mem::take(&mut old.directories);
         self.is_range = old.is_range;
         self.keys.set_time(old.now);
         self.write_format(old.format);

@@ -81,8 +81,8 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
 
 #[test]
 fn restored_values_are_those_of_the_same_commands() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../quipu-rdb/tests/samples");
-    let commands = fs::read_to_string(folder.join("commands.txt")).unwrap();
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../quipu-rdb/tests/samples");
+    let commands = fs::read_to_string(directory.join("commands.txt")).unwrap();
     for version in ["redis-6.2", "redis-7.0", "redis-7.2", "redis-7.4", "redis-8.8", "valkey-9.1"] {
         let (mut here, mut there) = (store(), store());
         let mut database = 0;
@@ -94,7 +94,7 @@ fn restored_values_are_those_of_the_same_commands() {
             here.select(database).unwrap();
             assert!(!matches!(say(&mut here, line), Reply::Error(_)), "{line}");
         }
-        let file = fs::read(folder.join(format!("{version}.rdb"))).unwrap();
+        let file = fs::read(directory.join(format!("{version}.rdb"))).unwrap();
         let keys = restore(&mut there, &file);
         assert!(keys.len() >= 17);
         for (database, key) in keys {

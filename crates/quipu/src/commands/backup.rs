@@ -1,4 +1,4 @@
-//! `quipu backup`: a copy of a data folder.
+//! `quipu backup`: a copy of a data directory.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,7 +18,7 @@ use crate::terminal::{LiveLine, say};
 pub struct BackupCommand {
     /// Directory for the backup; must be new or empty
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
     /// Data directory of the server
     #[arg(long, value_name = "DIR", env = "QUIPU_DATA", default_value = "quipu-data")]
     data: PathBuf,
@@ -33,10 +33,10 @@ Examples:
 impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut line = LiveLine::new();
-        let size = backup(&self.data, &self.folder, |size| line.tell(|| format!("{} MB", size >> 20)));
+        let size = backup(&self.data, &self.directory, |size| line.tell(|| format!("{} MB", size >> 20)));
         line.finish();
         let size = size.map_err(Exit::crash)?;
-        say(format!("{} has {:.1} MB", self.folder.display(), size as f64 / 1e6));
+        say(format!("{} has {:.1} MB", self.directory.display(), size as f64 / 1e6));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -149,7 +149,7 @@ fn watch(address: &str, password: &str, end: &Receiver<()>) {
     }
 }
 
-/// Returns the size of a file, or of the files in a folder.
+/// Returns the size of a file, or of the files in a directory.
 fn size(path: &Path) -> u64 {
     let sizes = fs::read_dir(path).map(|files| files.flatten().filter_map(|file| file.metadata().ok()));
     match sizes {

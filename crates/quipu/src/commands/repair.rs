@@ -1,4 +1,4 @@
-//! `quipu repair`: mends a damaged data folder.
+//! `quipu repair`: mends a damaged data directory.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -17,7 +17,7 @@ use crate::terminal::{LiveLine, complain, say};
 #[command(after_help = EXAMPLES)]
 pub struct RepairCommand {
     /// Damaged data directory
-    folder: PathBuf,
+    directory: PathBuf,
     /// Directory for the recovered data [default: FOLDER-repaired]
     #[arg(long, value_name = "DIR")]
     to: Option<PathBuf>,
@@ -40,13 +40,13 @@ Examples:
 impl RepairCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let new = self.to.clone().unwrap_or_else(|| {
-            let mut name = self.folder.components().as_path().as_os_str().to_owned();
+            let mut name = self.directory.components().as_path().as_os_str().to_owned();
             name.push("-repaired");
             name.into()
         });
         let mut line = LiveLine::new();
         let progress = |file: &str| line.tell(|| format!("reading {file}"));
-        let result = repair(&self.folder, &new, self.site.as_deref(), self.alone, progress);
+        let result = repair(&self.directory, &new, self.site.as_deref(), self.alone, progress);
         line.finish();
         let repaired = result.map_err(Exit::usage)?;
         let new = new.display().to_string();

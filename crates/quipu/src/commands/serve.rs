@@ -27,7 +27,7 @@ use file::Line;
 use help::{EXAMPLES, LIMITS, LOGGING, NETWORK, REPLICATION, RESTORING, SECURITY, STORAGE};
 use http::HttpFlags;
 use messages::{Form, Messages};
-use ranges::{RangeFlags, check_folder};
+use ranges::{RangeFlags, check_directory};
 use shared_log::LogFlags;
 use tls::TlsFlags;
 
@@ -80,7 +80,7 @@ struct Settings {
     #[command(flatten)]
     http: HttpFlags,
     /// Name of this site (a replica that accepts writes), unique in its cluster
-    /// [default: a random one, kept in the data folder]
+    /// [default: a random one, kept in the data directory]
     #[arg(long, value_name = "NAME", env = "QUIPU_SITE", help_heading = REPLICATION)]
     site: Option<Given<SiteName>>,
     /// Address of any site in the cluster to join; repeatable
@@ -242,7 +242,7 @@ impl ServeCommand {
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
         messages.check().map_err(Exit::usage)?;
         let plan = settings.ranges.plan(&config)?;
-        check_folder(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
+        check_directory(&config.data, plan.as_ref().map_or(0, |plan| plan.count))?;
         let is_one_of_several = plan.as_ref().is_some_and(|plan| plan.processes.len() > 1);
         let config = match plan {
             None => config,

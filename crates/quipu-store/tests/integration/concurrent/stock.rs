@@ -10,9 +10,9 @@ fn shops() -> Sites {
 fn shops_of(format: u8) -> Sites {
     let mut sites = Sites::of(format);
     for (site, other) in [(0, "b"), (1, "a")] {
-        sites.stores[site].set_folders(vec![site as u64 + 1]);
+        sites.stores[site].set_directories(vec![site as u64 + 1]);
         sites.stores[site].note_linked(other, true);
-        sites.stores[site].note_folder(other, 2 - site as u64);
+        sites.stores[site].note_directory(other, 2 - site as u64);
     }
     sites.call(0, "QUIPU.STOCK ADD k 10");
     sites.heal();

@@ -145,8 +145,8 @@ impl Plan {
     }
 }
 
-/// Refuses a data folder that was begun with another number of ranges.
-pub(super) fn check_folder(data: &Path, count: u16) -> Result<(), Exit> {
+/// Refuses a data directory that was begun with another number of ranges.
+pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
     let Ok(files) = fs::read_dir(data) else { return Ok(()) };
     let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
     let begun = |name: &str| match name.strip_prefix("range-") {

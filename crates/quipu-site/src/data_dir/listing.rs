@@ -1,4 +1,4 @@
-//! The names of the files, and the file `folder`, which says what must be there.
+//! The names of the files, and the file `directory`, which says what must be there.
 
 use std::fmt::Write as _;
 use std::io;
@@ -10,7 +10,7 @@ use super::{File, Files, read_from, replace};
 /// The first line of that file.
 const TITLE: &str = "quipu folder 1";
 
-/// The files of a folder, as they are or as they must be.
+/// The files of a directory, as they are or as they must be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Listing {
     /// The position before which the newest copy covers the log.
@@ -28,7 +28,7 @@ pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }
 
-/// Returns true if the folder has the file that says what must be there, or has put it aside on a full disk.
+/// Returns true if the directory has the file that says what must be there, or has put it aside on a full disk.
 ///
 /// # Errors
 /// An error of the disk.
@@ -48,7 +48,7 @@ impl Listing {
     /// Its name while a full disk refuses a new one.
     pub(super) const OUTDATED: &str = "folder-outdated";
 
-    /// Reads what must be there. Returns the default if no file says it, as in folders of format 4.
+    /// Reads what must be there. Returns the default if no file says it, as in directories of format 4.
     pub(super) fn read(files: &impl Files) -> io::Result<Self> {
         let file = match files.open(Self::NAME) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
@@ -119,7 +119,7 @@ impl Listing {
         Ok(if missing.is_some() && self.is_outdated(found, files)? { None } else { missing })
     }
 
-    /// True if the folder was used after this list was written. The release with format 4 writes no list, and deletes
+    /// True if the directory was used after this list was written. The release with format 4 writes no list, and deletes
     /// files that are no longer needed.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
         let newest = found.logs.last().copied();

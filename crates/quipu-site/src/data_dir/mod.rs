@@ -1,4 +1,4 @@
-//! The data folder of a site: its log, its copies of the content, and its name.
+//! The data directory of a site: its log, its copies of the content, and its name.
 //!
 //! The log holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
 //! files, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
@@ -13,7 +13,7 @@
 //!   is never read.
 //! - **A start treats what it finds after the last synced position in the same way**, because a killed process may have
 //!   left it unsynced. New frames then never build on frames that a power cut can still take.
-//! - **The file `folder` says what must be there.** Without it, a missing or emptied file would look like a new folder, or
+//! - **The file `directory` says what must be there.** Without it, a missing or emptied file would look like a new directory, or
 //!   like one that was written less.
 
 mod backup;
@@ -38,7 +38,7 @@ pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
 pub use writer::{Sync, Synced, Tail, Writer};
 
-/// The files of one folder. All names are those of files directly in it.
+/// The files of one directory. All names are those of files directly in it.
 pub trait Files: Clone {
     /// An open file.
     type File: File;

@@ -1,7 +1,7 @@
-//! The number of a folder, which a copy of the folder does not have.
+//! The number of a directory, which a copy of the directory does not have.
 //!
-//! A site sells from the parts of stocks that belong to the number of its folder. It may only do so if it knows every earlier sale, and
-//! no other site has the same number. A file with the number also has its own [mark](File::mark). In a copied folder, or in one that
+//! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it knows every earlier sale, and
+//! no other site has the same number. A file with the number also has its own [mark](File::mark). In a copied directory, or in one that
 //! a backup was written over, this mark is another one.
 
 use std::io;
@@ -11,17 +11,17 @@ use super::{File, Files, mark_behind, read_from, replace_with};
 /// The name of the file.
 pub(super) const NAME: &str = "identity";
 
-/// The numbers of a folder.
+/// The numbers of a directory.
 #[derive(Default)]
 struct Identity {
-    /// The number of the folder, and those that it has taken over.
+    /// The number of the directory, and those that it has taken over.
     own: Vec<u64>,
-    /// The numbers of the folders that it is a copy of.
+    /// The numbers of the directories that it is a copy of.
     former: Vec<u64>,
 }
 
-/// Returns the numbers whose parts of stocks the site may sell. A folder without a number gets the number `new`, and is
-/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the folders that it is a copy of, because they are not used any more.
+/// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number `new`, and is
+/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the directories that it is a copy of, because they are not used any more.
 ///
 /// # Errors
 /// An error of the disk.

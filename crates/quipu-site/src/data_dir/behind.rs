@@ -1,4 +1,4 @@
-//! The file `behind`, which says that other sites may have changes of this site that the folder lacks.
+//! The file `behind`, which says that other sites may have changes of this site that the directory lacks.
 //!
 //! The file is empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
 
@@ -8,7 +8,7 @@ use super::Files;
 
 const NAME: &str = "behind";
 
-/// Returns true if the folder has the mark.
+/// Returns true if the directory has the mark.
 ///
 /// # Errors
 /// An error of the disk.

@@ -1,4 +1,4 @@
-//! Opening a folder.
+//! Opening a directory.
 
 use std::{fmt, io};
 
@@ -10,7 +10,7 @@ use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, Tail, distance, read_from, replace};
 use crate::{Opened, Waiting};
 
-/// An open folder.
+/// An open directory.
 pub struct Found {
     /// The content.
     pub content: Opened,
@@ -24,7 +24,7 @@ pub struct Found {
     pub notes: Vec<String>,
 }
 
-/// A reason for which a folder cannot be opened. Each has the name of a file.
+/// A reason for which a directory cannot be opened. Each has the name of a file.
 #[derive(Debug)]
 pub enum OpenError {
     /// A file cannot be read.
@@ -50,7 +50,7 @@ impl fmt::Display for OpenError {
 
 impl std::error::Error for OpenError {}
 
-/// Opens a folder, which may be empty. The store writes as `me`, under the same conditions as in [`Store::new`].
+/// Opens a directory, which may be empty. The store writes as `me`, under the same conditions as in [`Store::new`].
 ///
 /// # Errors
 /// [`OpenError`] if something is missing or damaged.
@@ -216,7 +216,7 @@ fn fill(file: &impl File, at: u64, into: &mut [u8]) -> io::Result<usize> {
     Ok(length)
 }
 
-/// Returns the site's name, or `None` in a new folder.
+/// Returns the site's name, or `None` in a new directory.
 ///
 /// # Errors
 /// [`OpenError`] if the file with the name is missing or empty, but others are there.

@@ -1,4 +1,4 @@
-//! Repairing a folder.
+//! Repairing a directory.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -39,7 +39,7 @@ pub struct Lost {
     pub until: u64,
 }
 
-/// Writes what is valid in a damaged folder into an empty one, and calls `progress` with the name of each file.
+/// Writes what is valid in a damaged directory into an empty one, and calls `progress` with the name of each file.
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without them: it writes
 /// as this new incarnation, and founds a new cluster.
@@ -221,7 +221,7 @@ impl<F: Files> Repair<'_, F> {
 /// Size of the pieces of a copy, in bytes.
 const PIECE: usize = 256 << 10;
 
-/// Saves a store as the only content of a folder.
+/// Saves a store as the only content of a directory.
 fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     // The copy has these changes.
     store.take_frames().for_each(drop);

@@ -1,4 +1,4 @@
-//! Everything in the folder but the log: copies of the content, the list of files, and the removal of old ones.
+//! Everything in the directory but the log: copies of the content, the list of files, and the removal of old ones.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use super::{File, Files};
 /// The name of a copy until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
-/// Keeps a folder complete and small, beside the [`Writer`](super::Writer) of its log.
+/// Keeps a directory complete and small, beside the [`Writer`](super::Writer) of its log.
 pub struct Keeper<F: Files> {
     files: F,
     listing: Listing,
@@ -20,7 +20,7 @@ pub struct Keeper<F: Files> {
 }
 
 impl<F: Files> Keeper<F> {
-    /// Continues with a folder whose newest copy covers the log before this position.
+    /// Continues with a directory whose newest copy covers the log before this position.
     pub fn new(files: F, copy: Option<u64>) -> Self {
         let lacks_copy = copy.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_copy);
         Self { files, listing: Listing { copy, lacks_copy, ..Listing::default() }, copy: None, error: None }

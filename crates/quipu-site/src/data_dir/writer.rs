@@ -5,7 +5,7 @@ use std::io;
 use super::listing::file_name;
 use super::{File, Files, distance};
 
-/// The log of an opened folder, for its [`Writer`].
+/// The log of an opened directory, for its [`Writer`].
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     /// The positions at which the files begin, ascending.
@@ -18,7 +18,7 @@ pub struct Tail {
     pub unsynced: Vec<u8>,
 }
 
-/// Writes the log of one folder.
+/// Writes the log of one directory.
 ///
 /// Records are [added](Self::add) in memory, [written](Self::write) to a file, and then [synced](Self::begin_sync). They
 /// stay in memory until they are synced. After an error, call [`write`](Self::write) again until it succeeds.
@@ -56,13 +56,13 @@ impl<F: File> Sync<F> {
 }
 
 impl<F: Files> Writer<F> {
-    /// Continues the log of a folder. The first [`write`](Self::write) begins a new file.
+    /// Continues the log of a directory. The first [`write`](Self::write) begins a new file.
     pub fn new(files: F, tail: Tail) -> Self {
         let written = tail.synced;
         Self { files, tail, file: None, written, is_torn: false, syncing: None }
     }
 
-    /// The files of the folder.
+    /// The files of the directory.
     pub const fn files(&self) -> &F {
         &self.files
     }

@@ -1,4 +1,4 @@
-//! Copying a folder while its site writes to it.
+//! Copying a directory while its site writes to it.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use super::{File, Files, PART, identity, read_from, read_name, replace, write_na
 /// Most attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
 
-/// Copies a folder into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
+/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
 /// between the call and its end.
 ///
 /// # Errors
@@ -51,7 +51,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         target.sync()?;
         size += at;
     }
-    // The copy knows of which folder it is one, but does not have its number.
+    // The copy knows of which directory it is one, but does not have its number.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         file => replace(to, identity::NAME, &read_from(&file?, 0)?)?,
