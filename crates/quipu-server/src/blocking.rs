@@ -14,29 +14,29 @@ use crate::session::{After, Session};
 
 impl Session {
     /// Executes a command that waits, or lets the client wait until its home has an element for it.
-    pub(crate) fn run_waiting(&mut self, server: &mut Server, command: &Command, words: &[&[u8]]) {
-        let millis = match command.timeout(&words[1..]) {
+    pub(crate) fn run_waiting(&mut self, server: &mut Server, command: &Command, args: &[&[u8]]) {
+        let millis = match command.timeout(&args[1..]) {
             Ok(millis) => millis,
             Err(problem) => return self.out.error(&problem),
         };
-        if self.place(server, command, words) == Place::Several {
+        if self.place(server, command, args) == Place::Several {
             return self.out.error(SEVERAL);
         }
-        let key = command.keys_in(&words[1..]).next().map_or(&[][..], |at| words[at + 1]);
+        let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
         if let Err(problem) = server.site.store.select(self.database) {
             return self.out.error(problem);
         }
-        let before = server.before(command, words);
+        let before = server.before(command, args);
         server.site.store.select_all();
         let task = Task {
             key: ByteBuf::from(key),
             database: self.database,
-            commands: vec![copied(words)],
+            commands: vec![copied(args)],
             watched: None,
             user: server.limited_user(&self.client),
         };
-        if command.pieces(&words[1..]).is_none() {
-            command.sources(&words[1..]).for_each(|at| server.queues.note(self.database, words[at + 1]));
+        if command.pieces(&args[1..]).is_none() {
+            command.sources(&args[1..]).for_each(|at| server.queues.note(self.database, args[at + 1]));
         }
         let result = server.site.wait(task.clone(), now());
         if let Some(before) = before {

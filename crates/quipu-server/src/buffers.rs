@@ -55,8 +55,8 @@ impl Default for OutputLimits {
 impl OutputLimits {
     /// Returns these limits, with those of the named classes replaced.
     pub(crate) fn with(mut self, text: &str) -> Result<Self, &'static str> {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let (classes @ [_, ..], []) = words.as_chunks::<4>() else {
+        let args: Vec<&str> = text.split_whitespace().collect();
+        let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
             return Err("Wrong number of arguments in buffer limit configuration.");
         };
         for [class, hard, soft, seconds] in classes {

@@ -71,9 +71,9 @@ fn feed_requests(bytes: &[u8]) {
     let (mut site, mut at) = (Site::new(), 0);
     while at < bytes.len() {
         let is_authorized = at % 2 == 0;
-        let (words, length) = match parse(&bytes[at..], is_authorized) {
-            Request::Command(words, length) => (words.iter().map(|word| word.to_vec()).collect(), length),
-            Request::Line(words, length) => (words, length),
+        let (args, length) = match parse(&bytes[at..], is_authorized) {
+            Request::Command(args, length) => (args.iter().map(|arg| arg.to_vec()).collect(), length),
+            Request::Line(args, length) => (args, length),
             Request::Partial(needed) => {
                 assert!(needed > bytes.len() - at, "a request that could have been read");
                 break;
@@ -83,10 +83,10 @@ fn feed_requests(bytes: &[u8]) {
         assert!((1..=bytes.len() - at).contains(&length));
         let begin = parse(&bytes[at..at + length - 1], is_authorized);
         assert!(matches!(begin, Request::Partial(needed) if needed <= length), "a request before its end");
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-        check_encoding(&words);
-        if !takes_memory(&words) {
-            site.call(&words);
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+        check_encoding(&args);
+        if !takes_memory(&args) {
+            site.call(&args);
         }
         at += length;
     }
@@ -100,20 +100,20 @@ fn feed_requests(bytes: &[u8]) {
 }
 
 /// Checks that a command comes back as it was.
-fn check_encoding(words: &[&[u8]]) {
+fn check_encoding(args: &[&[u8]]) {
     let mut command = Writer::default();
-    command.array(words.len());
-    for word in words {
-        command.bulk(word);
+    command.array(args.len());
+    for arg in args {
+        command.bulk(arg);
     }
-    assert_eq!(parse(&command.bytes, true), Request::Command(words.into(), command.bytes.len()));
+    assert_eq!(parse(&command.bytes, true), Request::Command(args.into(), command.bytes.len()));
 }
 
 /// Returns true for commands that may take much memory: numbers of five digits and more are lengths or repetitions.
-fn takes_memory(words: &[&[u8]]) -> bool {
+fn takes_memory(args: &[&[u8]]) -> bool {
     let names: [&[u8]; 3] = [b"setrange", b"srandmember", b"hrandfield"];
-    let is_one = |word: &&[u8]| names.iter().any(|name| word.eq_ignore_ascii_case(name));
-    words.first().is_some_and(is_one) && words.get(2).is_some_and(|number| number.len() > 4)
+    let is_one = |arg: &&[u8]| names.iter().any(|name| arg.eq_ignore_ascii_case(name));
+    args.first().is_some_and(is_one) && args.get(2).is_some_and(|number| number.len() > 4)
 }
 
 /// Reads bytes as a file of the log, and as the content of valid records. Damaged bytes rarely have a valid checksum.
@@ -255,9 +255,9 @@ impl Site {
         keys.into_iter().map(name).collect()
     }
 
-    fn call(&mut self, words: &[&[u8]]) -> Option<Reply> {
+    fn call(&mut self, args: &[&[u8]]) -> Option<Reply> {
         let mut replies = Replies::default();
-        self.store.execute(words, &mut replies);
+        self.store.execute(args, &mut replies);
         replies.take().pop()
     }
 }

@@ -70,26 +70,26 @@ struct Key {
 impl Server {
     /// Notes the state of the keys that a command may change, if events are wanted.
     #[inline]
-    pub(crate) fn before(&mut self, command: &Command, words: &[&[u8]]) -> Option<Before> {
+    pub(crate) fn before(&mut self, command: &Command, args: &[&[u8]]) -> Option<Before> {
         let is_wanted = command.writes && !self.events.wanted.is_empty();
-        if is_wanted { Some(self.state_before(command, words)) } else { None }
+        if is_wanted { Some(self.state_before(command, args)) } else { None }
     }
 
-    fn state_before(&mut self, command: &Command, words: &[&[u8]]) -> Before {
+    fn state_before(&mut self, command: &Command, args: &[&[u8]]) -> Before {
         // The command can replace a key that has just expired.
         self.report_expired();
-        let names = keys_of(command, words).into_iter().map(|key| self.site.store.name_of(key).into_owned());
+        let names = keys_of(command, args).into_iter().map(|key| self.site.store.name_of(key).into_owned());
         let mut names: Vec<_> = names.collect();
         let mut known = BTreeSet::new();
         names.retain(|name| known.insert(name.clone()));
         let key = |(position, name): (usize, Vec<u8>)| Key {
-            event: event(command, position, words),
+            event: event(command, position, args),
             changes: self.site.store.watch(&name),
             was_there: self.site.store.has(&name),
             counts: self.site.store.stream_counts(&name),
             name,
         };
-        let keeps_deadline = words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"keepttl"));
+        let keeps_deadline = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"keepttl"));
         let mut keys: Vec<_> = names.into_iter().enumerate().map(key).collect();
         if ["lmove", "rpoplpush"].contains(&without_waiting(command)) {
             // Redis reports the destination first.
@@ -140,15 +140,15 @@ impl Server {
         if self.events.wanted.is_empty() || self.site.is_guest() {
             return;
         }
-        let words: Vec<&[u8]> = task.commands[0].iter().map(|word| &word[..]).collect();
-        let Some(command) = Command::find(words[0]) else { return };
+        let args: Vec<&[u8]> = task.commands[0].iter().map(|arg| &arg[..]).collect();
+        let Some(command) = Command::find(args[0]) else { return };
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let keys = match replies.take().pop() {
             // The reply begins with the key.
             Some(Reply::Array(parts)) => parts.into_iter().take(1).map(|part| (0, part)).collect(),
             Some(Reply::Bulk(_)) => {
-                vec![(1, Reply::Bulk(words[2].to_vec())), (0, Reply::Bulk(words[1].to_vec()))]
+                vec![(1, Reply::Bulk(args[2].to_vec())), (0, Reply::Bulk(args[1].to_vec()))]
             }
             _ => Vec::new(),
         };
@@ -156,7 +156,7 @@ impl Server {
             let (Reply::Bulk(key), Ok(())) = (key, self.site.store.select(task.database)) else { continue };
             let name = self.site.store.name_of(&key).into_owned();
             self.site.store.select_all();
-            if let Some((class, event)) = event(command, position, &words) {
+            if let Some((class, event)) = event(command, position, &args) {
                 self.notify(class, event, &name);
             }
             if !self.site.store.has(&name) {
@@ -215,20 +215,20 @@ impl Server {
 }
 
 /// Returns the class and name of the event that a command causes for its key at a position.
-fn event(command: &Command, position: usize, words: &[&[u8]]) -> Option<(char, &'static str)> {
+fn event(command: &Command, position: usize, args: &[&[u8]]) -> Option<(char, &'static str)> {
     match (without_waiting(command), position) {
         ("rename" | "renamenx", 0) => Some(('g', "rename_from")),
         ("smove", 0) => Some(('s', "srem")),
         ("rpoplpush", 0) => Some(('l', "rpop")),
-        ("lmove", 0) if is(words[3], "right") => Some(('l', "rpop")),
+        ("lmove", 0) if is(args[3], "right") => Some(('l', "rpop")),
         ("lmove", 0) => Some(('l', "lpop")),
-        ("lmove", _) if is(words[4], "right") => Some(('l', "rpush")),
-        ("lmpop", _) if words.iter().skip(3).any(|word| is(word, "right")) => Some(('l', "rpop")),
+        ("lmove", _) if is(args[4], "right") => Some(('l', "rpush")),
+        ("lmpop", _) if args.iter().skip(3).any(|arg| is(arg, "right")) => Some(('l', "rpop")),
         ("xgroup", _) => {
-            GROUPS.into_iter().find(|event| is(words[1], &event["xgroup-".len()..])).map(|event| ('t', event))
+            GROUPS.into_iter().find(|event| is(args[1], &event["xgroup-".len()..])).map(|event| ('t', event))
         }
-        ("zadd", _) if adds_to_a_score(words) => Some(('z', "zincr")),
-        ("zmpop", _) if words.iter().skip(3).any(|word| is(word, "max")) => Some(('z', "zpopmax")),
+        ("zadd", _) if adds_to_a_score(args) => Some(('z', "zincr")),
+        ("zmpop", _) if args.iter().skip(3).any(|arg| is(arg, "max")) => Some(('z', "zpopmax")),
         _ => command.event,
     }
 }
@@ -238,15 +238,15 @@ fn without_waiting(command: &Command) -> &'static str {
     if command.can_wait() { command.name.trim_start_matches('b') } else { command.name }
 }
 
-fn is(word: &[u8], option: &str) -> bool {
-    word.eq_ignore_ascii_case(option.as_bytes())
+fn is(arg: &[u8], option: &str) -> bool {
+    arg.eq_ignore_ascii_case(option.as_bytes())
 }
 
 /// Returns true for `ZADD` with `INCR`.
-fn adds_to_a_score(words: &[&[u8]]) -> bool {
+fn adds_to_a_score(args: &[&[u8]]) -> bool {
     let is_option =
-        |word: &&&[u8]| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| is(word, option));
-    words.iter().skip(2).take_while(is_option).any(|word| is(word, "incr"))
+        |arg: &&&[u8]| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| is(arg, option));
+    args.iter().skip(2).take_while(is_option).any(|arg| is(arg, "incr"))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     match parse(input, true) {
-        Request::Command(words, _) => Some(words[1].to_vec()),
+        Request::Command(args, _) => Some(args[1].to_vec()),
         _ => None,
     }
 }

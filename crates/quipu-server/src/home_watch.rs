@@ -180,15 +180,15 @@ impl Session {
         &mut self,
         server: &mut Server,
         command: Known,
-        words: &[&[u8]],
+        args: &[&[u8]],
         problem: &str,
     ) -> bool {
-        let is_move = command.name() == "quipu.home" && words.len() == 3 && !self.transaction.is_open();
+        let is_move = command.name() == "quipu.home" && args.len() == 3 && !self.transaction.is_open();
         if !is_move || !problem.starts_with("MISCONF the write-ahead log") {
             return false;
         }
         if server.acl.is_on
-            && let Some(denial) = server.deny(&self.client, command, words, Occasion::Sent)
+            && let Some(denial) = server.deny(&self.client, command, args, Occasion::Sent)
         {
             self.out.error(&denial);
             return true;
@@ -199,7 +199,7 @@ impl Session {
             if server
                 .site
                 .store
-                .home_of(words[1])
+                .home_of(args[1])
                 .is_none_or(|(_, home)| home.site != server.site.name().as_str())
             {
                 continue;
@@ -209,7 +209,7 @@ impl Session {
             if server.log.disk().has_problem() && !server.site.can_move_unlogged(&server.log) {
                 replies.error(CANNOT_MOVE);
             } else {
-                server.site.store.execute(words, &mut replies);
+                server.site.store.execute(args, &mut replies);
                 server.commit();
             }
         }

@@ -18,20 +18,20 @@ const UNKNOWN: &str =
 
 impl Session {
     /// Passes a command to the home at which it has to run. Returns false if it runs here.
-    pub(crate) fn forward(&mut self, server: &mut Server, command: &Command, words: &[&[u8]]) -> bool {
+    pub(crate) fn forward(&mut self, server: &mut Server, command: &Command, args: &[&[u8]]) -> bool {
         if self.transaction.is_running() {
             return false;
         }
-        let place = self.place(server, command, words);
+        let place = self.place(server, command, args);
         if server.site.is_here(&place) {
             return false;
         }
-        self.ask(server, place, vec![portable(server, command, words)], None);
+        self.ask(server, place, vec![portable(server, command, args)], None);
         true
     }
 
     /// Passes a command without keys to the home of all keys. Returns false if it runs here.
-    pub(crate) fn forward_without_keys(&mut self, server: &mut Server, words: &[&[u8]]) -> bool {
+    pub(crate) fn forward_without_keys(&mut self, server: &mut Server, args: &[&[u8]]) -> bool {
         let place = server.site.place_of(b"", true, true);
         if !server.site.is_guest() || server.site.is_here(&place) {
             return false;
@@ -39,7 +39,7 @@ impl Session {
         if self.transaction.is_running() {
             self.out.error("ERR this command runs at the home: call it without MULTI");
         } else {
-            self.ask(server, place, vec![copied(words)], None);
+            self.ask(server, place, vec![copied(args)], None);
         }
         true
     }
@@ -56,15 +56,15 @@ impl Session {
             place = place.and(server.site.place_of(key, true, true));
         }
         let (mut commands, mut unknown) = (Vec::new(), None);
-        for (command, words) in queue {
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        for (command, args) in queue {
+            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
             match command.of_store() {
                 Some(command) => {
-                    server.note_reads(self.client.id, self.database, command, &words);
-                    place = place.and(self.place(server, command, &words));
-                    commands.push(portable(server, command, &words));
+                    server.note_reads(self.client.id, self.database, command, &args);
+                    place = place.and(self.place(server, command, &args));
+                    commands.push(portable(server, command, &args));
                 }
-                None if command.name() == "publish" => commands.push(copied(&words)),
+                None if command.name() == "publish" => commands.push(copied(&args)),
                 None => unknown = Some(command.name()),
             }
         }
@@ -88,13 +88,13 @@ impl Session {
     }
 
     /// Returns the place of a command in the client's database.
-    pub(crate) fn place(&self, server: &mut Server, command: &Command, words: &[&[u8]]) -> Place {
+    pub(crate) fn place(&self, server: &mut Server, command: &Command, args: &[&[u8]]) -> Place {
         if server.site.store.select(self.database).is_err() {
             // The command fails here.
             return Place::Everywhere;
         }
         let reads_here = self.reads_here || server.site.only_reads();
-        let place = server.site.place(command, &words[1..], reads_here);
+        let place = server.site.place(command, &args[1..], reads_here);
         server.site.store.select_all();
         place
     }
@@ -134,25 +134,25 @@ impl Session {
 fn taken_from(queue: &[(Known, Vec<Vec<u8>>)]) -> impl Iterator<Item = &[u8]> {
     let keys = |names: &'static [&str]| {
         let is_wanted = |name: &str| names.iter().any(|wanted| name.starts_with(wanted));
-        queue.iter().filter(move |(command, _)| is_wanted(command.name())).map(|(_, words)| &words[1][..])
+        queue.iter().filter(move |(command, _)| is_wanted(command.name())).map(|(_, args)| &args[1][..])
     };
     let read = move || keys(&["zrange", "zrevrange", "lrange", "lindex", "xrange", "xrevrange"]);
     keys(&["zrem", "lrem", "ltrim", "xdel", "xtrim"]).filter(move |key| read().any(|other| other == *key))
 }
 
-/// Returns the words of a command for another site, which may not know a script by its hash.
-fn portable(server: &Server, command: &Command, words: &[&[u8]]) -> Vec<ByteBuf> {
-    let mut words = copied(words);
+/// Returns the arguments of a command for another site, which may not know a script by its hash.
+fn portable(server: &Server, command: &Command, args: &[&[u8]]) -> Vec<ByteBuf> {
+    let mut args = copied(args);
     if let Some(name) = command.name.strip_prefix("evalsha")
-        && let Some(text) = server.site.store.script_text(&words[1])
+        && let Some(text) = server.site.store.script_text(&args[1])
     {
-        (words[0], words[1]) = (ByteBuf::from(format!("eval{name}")), ByteBuf::from(text));
+        (args[0], args[1]) = (ByteBuf::from(format!("eval{name}")), ByteBuf::from(text));
     }
-    words
+    args
 }
 
-pub(crate) fn copied(words: &[&[u8]]) -> Vec<ByteBuf> {
-    words.iter().map(|word| ByteBuf::from(*word)).collect()
+pub(crate) fn copied(args: &[&[u8]]) -> Vec<ByteBuf> {
+    args.iter().map(|arg| ByteBuf::from(*arg)).collect()
 }
 
 impl Server {

@@ -67,7 +67,7 @@ const FURTHER: &[(&str, Section)] = &[
 
 /// Returns the text of `INFO` with the named sections, or with all.
 pub(crate) fn text(server: &Server, names: &[&[u8]]) -> String {
-    let is = |name: &[u8], word: &str| name.eq_ignore_ascii_case(word.as_bytes());
+    let is = |name: &[u8], arg: &str| name.eq_ignore_ascii_case(arg.as_bytes());
     let all = names.iter().any(|name| is(name, "all") || is(name, "everything"));
     let usual = names.is_empty() || names.iter().any(|name| is(name, "default"));
     let mut text = String::new();

@@ -319,7 +319,7 @@ fn serve_boxed(
     ready: Box<dyn FnOnce(&Ready) + '_>,
     tell: Rc<dyn Fn(Level, String)>,
 ) -> Result<(), StartError> {
-    let is_missing = |word: &Option<String>| word.as_ref().is_none_or(String::is_empty);
+    let is_missing = |arg: &Option<String>| arg.as_ref().is_none_or(String::is_empty);
     let has_login = !is_missing(&config.password) || config.acl_file.is_some();
     if !(config.is_local() || has_login && !is_missing(&config.secret)) {
         return Err(StartError::Open);

@@ -25,14 +25,14 @@ const STRANGERS_ARGUMENTS: usize = 10;
 /// Fewest bytes of an argument: `$0`, an end of line, and another one.
 const SHORTEST: usize = 6;
 
-/// The words of a command, in the buffer that they were read into.
-pub(crate) type Words<'a> = SmallVec<[&'a [u8]; 4]>;
+/// The arguments of a command, in the buffer that they were read into.
+pub(crate) type Args<'a> = SmallVec<[&'a [u8]; 4]>;
 
 /// The result of reading the beginning of a buffer.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request<'a> {
     /// A whole command, and the number of bytes that it takes.
-    Command(Words<'a>, usize),
+    Command(Args<'a>, usize),
     /// A whole command as a line of text, and the number of bytes that it takes.
     Line(Vec<Vec<u8>>, usize),
     /// An incomplete command, and the least number of bytes that it has in total.
@@ -41,7 +41,7 @@ pub(crate) enum Request<'a> {
     Invalid(String),
 }
 
-/// Reads the command at the beginning of a buffer, without copying its words.
+/// Reads the command at the beginning of a buffer, without copying its arguments.
 pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     match buffer.first() {
         None => Request::Partial(1),
@@ -50,31 +50,27 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     }
 }
 
-/// Reads a command whose words are as long as those of the previous one, as in most pipelines. `words` are the previous
+/// Reads a command whose arguments are as long as those of the previous one, as in most pipelines. `args` are the previous
 /// ones, in the bytes `previous`. Returns `None` for any other input.
 #[inline]
-pub(crate) fn parse_similar<'a>(
-    previous: &'a [u8],
-    words: &Words<'a>,
-    buffer: &'a [u8],
-) -> Option<Words<'a>> {
+pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a [u8]) -> Option<Args<'a>> {
     let next = buffer.get(..previous.len())?;
-    let place = |word: &[u8]| word.as_ptr().addr() - previous.as_ptr().addr();
-    // Often only the last word differs.
-    let last = place(words.last()?);
+    let place = |arg: &[u8]| arg.as_ptr().addr() - previous.as_ptr().addr();
+    // Often only the last argument differs.
+    let last = place(args.last()?);
     let only_last_differs = next[..last] == previous[..last];
-    let mut similar = match words.len() {
+    let mut similar = match args.len() {
         // This needs no call that copies.
-        few @ ..=4 => Words::from_buf_and_len([&[]; 4], few),
-        _ => words.clone(),
+        few @ ..=4 => Args::from_buf_and_len([&[]; 4], few),
+        _ => args.clone(),
     };
     let mut at = 0;
-    for (new, word) in similar.iter_mut().zip(words) {
-        let begin = place(word);
+    for (new, arg) in similar.iter_mut().zip(args) {
+        let begin = place(arg);
         if !only_last_differs && next[at..begin] != previous[at..begin] {
             return None;
         }
-        at = begin + word.len();
+        at = begin + arg.len();
         *new = &next[begin..at];
     }
     Some(similar)
@@ -95,7 +91,7 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     if !is_authorized && count > STRANGERS_ARGUMENTS {
         return invalid("unauthenticated multibulk length");
     }
-    let mut words = Words::new();
+    let mut args = Args::new();
     for left in (0..count).rev() {
         match buffer.get(at) {
             None => return Request::Partial(at + SHORTEST * (left + 1)),
@@ -120,10 +116,10 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
         if buffer.len() < end {
             return Request::Partial(end + SHORTEST * left);
         }
-        words.push(&buffer[after..after + length]);
+        args.push(&buffer[after..after + length]);
         at = end;
     }
-    Request::Command(words, at)
+    Request::Command(args, at)
 }
 
 enum Number {
@@ -186,23 +182,23 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
         return if is_long { invalid("too big inline request") } else { Request::Partial(buffer.len() + 1) };
     };
     let mut rest = buffer[..end].trim_ascii();
-    let mut words = Vec::new();
+    let mut args = Vec::new();
     while !rest.is_empty() {
-        let Some((word, after)) = line_word(rest) else { return invalid("unbalanced quotes in request") };
-        words.push(word);
+        let Some((arg, after)) = line_word(rest) else { return invalid("unbalanced quotes in request") };
+        args.push(arg);
         rest = after.trim_ascii_start();
     }
-    Request::Line(words, end + 1)
+    Request::Line(args, end + 1)
 }
 
-/// Returns the first word of a line, which ends at a space outside quotes or at a closing quote, and the rest of the
+/// Returns the first argument of a line, which ends at a space outside quotes or at a closing quote, and the rest of the
 /// line.
 fn line_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    let (mut word, mut rest, mut quote) = (Vec::new(), line, None);
+    let (mut arg, mut rest, mut quote) = (Vec::new(), line, None);
     loop {
         rest = match (quote, rest) {
-            (None, []) => return Some((word, rest)),
-            (None, [space, ..]) if space.is_ascii_whitespace() => return Some((word, rest)),
+            (None, []) => return Some((arg, rest)),
+            (None, [space, ..]) if space.is_ascii_whitespace() => return Some((arg, rest)),
             (None, [mark @ (b'"' | b'\''), after @ ..]) => {
                 quote = Some(*mark);
                 after
@@ -210,16 +206,16 @@ fn line_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
             (Some(_), []) => return None,
             (Some(mark), [byte, after @ ..]) if mark == *byte => {
                 let ends = after.first().is_none_or(u8::is_ascii_whitespace);
-                return ends.then_some((word, after));
+                return ends.then_some((arg, after));
             }
             (Some(b'"'), [b'\\', b'x', high, low, after @ ..])
                 if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
             {
-                word.extend(hex_byte(*high, *low));
+                arg.extend(hex_byte(*high, *low));
                 after
             }
             (Some(b'"'), [b'\\', escaped, after @ ..]) => {
-                word.push(match escaped {
+                arg.push(match escaped {
                     b'n' => b'\n',
                     b'r' => b'\r',
                     b't' => b'\t',
@@ -230,11 +226,11 @@ fn line_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
                 after
             }
             (Some(_), [b'\\', b'\'', after @ ..]) => {
-                word.push(b'\'');
+                arg.push(b'\'');
                 after
             }
             (_, [byte, after @ ..]) => {
-                word.push(*byte);
+                arg.push(*byte);
                 after
             }
         };
@@ -261,31 +257,31 @@ fn invalid<'a>(problem: &str) -> Request<'a> {
 mod tests {
     use super::*;
 
-    fn words(buffer: &[u8]) -> Vec<Vec<u8>> {
+    fn args(buffer: &[u8]) -> Vec<Vec<u8>> {
         match parse(buffer, true) {
-            Request::Command(words, length) if length == buffer.len() => {
-                words.iter().map(|word| word.to_vec()).collect()
+            Request::Command(args, length) if length == buffer.len() => {
+                args.iter().map(|arg| arg.to_vec()).collect()
             }
-            Request::Line(words, length) if length == buffer.len() => words,
+            Request::Line(args, length) if length == buffer.len() => args,
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
     fn commands_are_read_in_both_forms() {
-        assert_eq!(words(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), [&b"GET"[..], b"k"]);
-        assert_eq!(words(b"*1\r\n$0\r\n\r\n"), [b""]);
-        assert_eq!(words(b"SET  k \"a b\"\r\n"), [&b"SET"[..], b"k", b"a b"]);
-        assert_eq!(words(b"ECHO 'it\\'s' \"\\x00\\n\\\"\"\n"), [&b"ECHO"[..], b"it's", b"\0\n\""]);
-        assert_eq!(words(b"\r\n"), [b""; 0]);
-        assert_eq!(words(b"*0\r\n"), [b""; 0]);
-        assert_eq!(words(b"*-10\r\n"), [b""; 0]);
+        assert_eq!(args(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), [&b"GET"[..], b"k"]);
+        assert_eq!(args(b"*1\r\n$0\r\n\r\n"), [b""]);
+        assert_eq!(args(b"SET  k \"a b\"\r\n"), [&b"SET"[..], b"k", b"a b"]);
+        assert_eq!(args(b"ECHO 'it\\'s' \"\\x00\\n\\\"\"\n"), [&b"ECHO"[..], b"it's", b"\0\n\""]);
+        assert_eq!(args(b"\r\n"), [b""; 0]);
+        assert_eq!(args(b"*0\r\n"), [b""; 0]);
+        assert_eq!(args(b"*-10\r\n"), [b""; 0]);
     }
 
     #[test]
     fn a_similar_command_is_read_as_any_other() {
         let previous = b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\nab\r\n";
-        let Request::Command(words, _) = parse(previous, true) else { panic!() };
+        let Request::Command(args, _) = parse(previous, true) else { panic!() };
         for (next, is_similar) in [
             (&b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r\n*1"[..], true),
             (b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r", false),
@@ -294,10 +290,10 @@ mod tests {
             (b"*4\r\n$4\r\nSADD\r\n$1\r\ns\r\n$2\r\ncd\r\n", false),
             (b"*3\r\n$4\r\nSADD\r\n$1\r\ns\r\n$1\r\nc\r\n*1\r\n", false),
         ] {
-            let similar = parse_similar(previous, &words, next);
+            let similar = parse_similar(previous, &args, next);
             assert_eq!(similar.is_some(), is_similar, "{}", next.escape_ascii());
-            if let Some(words) = similar {
-                assert_eq!(parse(next, true), Request::Command(words, previous.len()));
+            if let Some(args) = similar {
+                assert_eq!(parse(next, true), Request::Command(args, previous.len()));
             }
         }
         let Request::Command(none, length) = parse(b"*0\r\n", true) else { panic!() };

@@ -39,7 +39,7 @@ const BUSY: [&str; 2] = [
 
 /// The paused script.
 pub(crate) struct Running {
-    /// The name of the function that runs, if it is one of a library, and the words of its call.
+    /// The name of the function that runs, if it is one of a library, and the arguments of its call.
     function: Option<(String, Vec<Vec<u8>>)>,
     since: Instant,
     client: u64,
@@ -71,14 +71,14 @@ impl Server {
     /// Shows the paused function, with its call and its time in milliseconds. Returns false if there is none.
     pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
         let Some(script) = &self.script else { return false };
-        let Some((name, words)) = &script.function else { return false };
+        let Some((name, args)) = &script.function else { return false };
         out.map(3);
         out.bulk(b"name");
         out.bulk(name.as_bytes());
         out.bulk(b"command");
-        out.array(words.len());
-        for word in words {
-            out.bulk(word);
+        out.array(args.len());
+        for arg in args {
+            out.bulk(arg);
         }
         out.bulk(b"duration_ms");
         out.integer(i64::try_from(script.since.elapsed().as_millis()).unwrap_or(i64::MAX));
@@ -140,18 +140,18 @@ struct Client<'a> {
 
 impl Client<'_> {
     /// Returns the error if the client's user may not run a command.
-    fn denial(&mut self, command: Known, words: &[&[u8]]) -> Option<String> {
+    fn denial(&mut self, command: Known, args: &[&[u8]]) -> Option<String> {
         if !self.server.acl.is_on {
             return None;
         }
         match self.server.clients.get(&self.id).cloned() {
-            Some(client) => self.server.deny(&client, command, words, Occasion::Script),
+            Some(client) => self.server.deny(&client, command, args, Occasion::Script),
             None => Some("ERR the client of this script was disconnected".to_owned()),
         }
     }
 
-    fn show(&mut self, words: &[&[u8]]) {
-        monitor::show_from(self.server, self.database, &"lua", words);
+    fn show(&mut self, args: &[&[u8]]) {
+        monitor::show_from(self.server, self.database, &"lua", args);
     }
 }
 
@@ -160,50 +160,49 @@ impl Caller for Client<'_> {
         &mut self.server.site.store
     }
 
-    fn call(&mut self, command: &'static Command, words: &[&[u8]], out: &mut dyn Output) {
-        if let Some(problem) = self.denial(Known::Store(command), words) {
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+        if let Some(problem) = self.denial(Known::Store(command), args) {
             return out.error(&problem);
         }
         let server = &mut *self.server;
-        if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), words)) {
+        if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), args)) {
             return out.error(IN_SCRIPT);
         }
-        let grows = command.call_grows(words) && !server.site.store.allows_oom();
+        let grows = command.call_grows(args) && !server.site.store.allows_oom();
         if let Some(problem) = server.refusal(command.writes, grows) {
             return out.error(&problem);
         }
-        server.note_reads(self.id, self.database, command, words);
+        server.note_reads(self.id, self.database, command, args);
         if let Err(problem) = server.site.store.select(self.database) {
             return out.error(problem);
         }
-        if let Some(problem) = server.site.refuse_elsewhere(command, &words[1..]) {
+        if let Some(problem) = server.site.refuse_elsewhere(command, &args[1..]) {
             server.site.store.select_all();
             return out.error(&problem);
         }
-        let before = server.before(command, words);
-        server.site.store.run(command, &words[1..], out);
+        let before = server.before(command, args);
+        server.site.store.run(command, &args[1..], out);
         server.site.store.select_all();
         if let Some(before) = before {
             server.report(before);
         }
         server.spill();
-        self.show(words);
+        self.show(args);
     }
 
-    fn admit(&mut self, words: &[&[u8]]) -> Result<(), String> {
-        if let Some(problem) = Known::find(words).and_then(|command| self.denial(command, words)) {
+    fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
+        if let Some(problem) = Known::find(args).and_then(|command| self.denial(command, args)) {
             return Err(problem);
         }
-        self.show(words);
+        self.show(args);
         Ok(())
     }
 
-    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
-        let (command, acl) = (Known::find(words)?, &self.server.acl);
+    fn allows(&self, args: &[&[u8]]) -> Option<bool> {
+        let (command, acl) = (Known::find(args)?, &self.server.acl);
         let client = self.server.clients.get(&self.id);
         Some(
-            !acl.is_on
-                || client.is_some_and(|client| acl.users.allows(&client.user.borrow(), command, words)),
+            !acl.is_on || client.is_some_and(|client| acl.users.allows(&client.user.borrow(), command, args)),
         )
     }
 
@@ -219,16 +218,16 @@ impl Caller for Client<'_> {
         Some(self.server.gauges())
     }
 
-    fn call_other(&mut self, words: &[&[u8]], out: &mut dyn Output) -> bool {
-        let command = Known::find(words);
-        if let Some(problem) = command.and_then(|command| self.denial(command, words)) {
+    fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
+        let command = Known::find(args);
+        if let Some(problem) = command.and_then(|command| self.denial(command, args)) {
             out.error(&problem);
             return true;
         }
-        match (command.map(Known::name), words) {
+        match (command.map(Known::name), args) {
             (Some("publish"), [_, channel, payload]) => {
                 out.integer(self.server.publish(channel, payload));
-                self.show(words);
+                self.show(args);
             }
             (Some(_), _) => out.error("ERR This Redis command is not allowed from script"),
             _ => return false,
@@ -248,19 +247,19 @@ fn ends_turn(time: Duration) -> bool {
 
 impl Session {
     /// Executes a script, or its first part.
-    pub(crate) fn run_script(&mut self, server: &mut Server, command: &Command, words: &[&[u8]]) {
-        monitor::show(server, self, words);
-        if server.ranges.is_some() && server.site.store.refuses_cluster(command, words[1]) {
+    pub(crate) fn run_script(&mut self, server: &mut Server, command: &Command, args: &[&[u8]]) {
+        monitor::show(server, self, args);
+        if server.ranges.is_some() && server.site.store.refuses_cluster(command, args[1]) {
             return self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
         }
-        if server.site.is_guest() && self.forward(server, command, words) {
+        if server.site.is_guest() && self.forward(server, command, args) {
             return;
         }
         if !self.transaction.is_running() {
             // Memory is not measured while the script runs, and may have become free since the latest look.
             server.has_new_room();
         }
-        let mut script = match server.site.store.begin_script(command, &words[1..]) {
+        let mut script = match server.site.store.begin_script(command, &args[1..]) {
             Ok(script) => script,
             Err(problem) => return self.out.error(&problem),
         };
@@ -273,7 +272,7 @@ impl Session {
                 server.commit();
             }
             let (client, has_written) = (self.client.id, script.has_written());
-            let call = || words.iter().map(|word| word.to_vec()).collect();
+            let call = || args.iter().map(|arg| arg.to_vec()).collect();
             let function = script.function().map(|name| (name.to_owned(), call()));
             let since = clock::instant();
             server.script = Some(Running { function, since, client, has_written, is_killed: false });

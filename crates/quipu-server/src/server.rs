@@ -333,10 +333,10 @@ impl Server {
 
     /// Does the same for a call, which may do less than others of its command.
     #[cold]
-    pub(crate) fn refusal_of_call(&self, command: &Command, words: &[&[u8]]) -> Option<String> {
+    pub(crate) fn refusal_of_call(&self, command: &Command, args: &[&[u8]]) -> Option<String> {
         // A script fails at its first write.
-        let only_asks = command.only_asks(words) || self.site.only_reads() && command.is_script();
-        self.refusal(command.writes && !only_asks, command.call_grows(words) && !only_asks)
+        let only_asks = command.only_asks(args) || self.site.only_reads() && command.is_script();
+        self.refusal(command.writes && !only_asks, command.call_grows(args) && !only_asks)
     }
 
     #[cold]

@@ -119,17 +119,17 @@ impl Session {
     /// Executes a command and writes its reply.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn execute(&mut self, server: &mut Server, words: &[&[u8]]) -> After {
-        if words.is_empty() {
+    pub(crate) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> After {
+        if args.is_empty() {
             return After::Go;
         }
         server.stats.commands += 1;
-        let Some(command) = self.find(words) else {
+        let Some(command) = self.find(args) else {
             self.transaction.spoil();
             self.last = None;
             self.client.command.set("NULL");
             // The store writes the error for unknown commands.
-            server.site.store.execute(words, &mut self.out);
+            server.site.store.execute(args, &mut self.out);
             return After::Go;
         };
         if server.has_script()
@@ -145,16 +145,16 @@ impl Session {
             && let Some(problem) = self.client.refuse_haste(most, server.site.store.now())
         {
             self.refuse(server, command, &problem);
-        } else if let Err(problem) = self.check(server, command, words) {
+        } else if let Err(problem) = self.check(server, command, args) {
             if server.has_new_room() {
                 return After::Retry;
             }
-            if !self.move_unlogged(server, command, words, &problem) {
+            if !self.move_unlogged(server, command, args, &problem) {
                 self.refuse(server, command, &problem);
             }
         } else if server.acl.is_on
             && !command.is(commands::OPEN)
-            && let Some(problem) = server.deny(&self.client, command, words, Occasion::Sent)
+            && let Some(problem) = server.deny(&self.client, command, args, Occasion::Sent)
         {
             self.refuse(server, command, &problem);
         } else if (server.pause.is_some()
@@ -162,36 +162,36 @@ impl Session {
             || server.is_backlogged.get()
             || server.site.is_clock_unverified())
             && server.is_paused(self, command)
-            || server.congestion.is_any() && server.throttles(self, command, words)
+            || server.congestion.is_any() && server.throttles(self, command, args)
         {
             return After::Retry;
         } else if self.transaction.is_open() && !command.is(commands::AT_ONCE) {
-            match self.transaction.push(command, words) {
+            match self.transaction.push(command, args) {
                 Ok(()) => self.out.status("QUEUED"),
                 Err(problem) => self.refuse(server, command, problem),
             }
             self.show_state();
-        } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
-            self.run(server, command, words);
+        } else if !(server.is_divided() && self.run_everywhere(server, command, args)) {
+            self.run(server, command, args);
         }
         if matches!(self.after, After::Go) { After::Go } else { std::mem::take(&mut self.after) }
     }
 
-    /// Returns the command that a line of words calls. Most clients repeat the same command many times.
+    /// Returns the command that a line of arguments calls. Most clients repeat the same command many times.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn find(&mut self, words: &[&[u8]]) -> Option<Known> {
+    fn find(&mut self, args: &[&[u8]]) -> Option<Known> {
         if let Some(last) = self.last
-            && self.spelling == words[0]
+            && self.spelling == args[0]
         {
             return Some(Known::Store(last));
         }
-        let command = Known::find(words)?;
+        let command = Known::find(args)?;
         self.client.command.set(command.name());
         // A command with subcommands may be one of the server next time.
         self.last = command.of_store().filter(|command| !command.has_subcommands());
         self.spelling.clear();
-        self.spelling.extend_from_slice(words[0]);
+        self.spelling.extend_from_slice(args[0]);
         Some(command)
     }
 
@@ -213,13 +213,13 @@ impl Session {
     /// Makes the checks that all commands have in common, and returns the error of the first that fails.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn check(&self, server: &Server, command: Known, words: &[&[u8]]) -> Result<(), String> {
+    fn check(&self, server: &Server, command: Known, args: &[&[u8]]) -> Result<(), String> {
         let name = command.name();
-        if let Some(word) = command.unknown_subcommand(words) {
-            let word = String::from_utf8_lossy(&word[..word.len().min(128)]);
-            return Err(format!("ERR unknown subcommand '{word}'. Try {} HELP.", name.to_ascii_uppercase()));
+        if let Some(arg) = command.unknown_subcommand(args) {
+            let arg = String::from_utf8_lossy(&arg[..arg.len().min(128)]);
+            return Err(format!("ERR unknown subcommand '{arg}'. Try {} HELP.", name.to_ascii_uppercase()));
         }
-        if !command.takes(words.len()) {
+        if !command.takes(args.len()) {
             return Err(wrong_number(name));
         }
         if !self.gets_messages && command.has_no_reply() {
@@ -236,18 +236,18 @@ impl Session {
         if self.transaction.is_open() && command.is(commands::ALONE) {
             return Err("ERR Command not allowed inside a transaction".to_owned());
         }
-        if command.has_reserved_key(words) {
+        if command.has_reserved_key(args) {
             return Err("ERR this key is reserved for the server".to_owned());
         }
         if server.ranges.is_some()
-            && let Some(problem) = server.misplaced(&self.client, command, words)
+            && let Some(problem) = server.misplaced(&self.client, command, args)
         {
             return Err(problem);
         }
         match command {
             Known::Store(command) => match server.refusal(command.writes, command.grows) {
                 None => Ok(()),
-                Some(_) => server.refusal_of_call(command, words).map_or(Ok(()), Err),
+                Some(_) => server.refusal_of_call(command, args).map_or(Ok(()), Err),
             },
             Known::Server(_) if command.is(commands::READY) => {
                 server.refusal(false, false).map_or(Ok(()), Err)
@@ -259,13 +259,13 @@ impl Session {
     /// Executes a command that was checked, in the entered shard.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn run(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
+    pub(crate) fn run(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
         let start = self.out.bytes.len();
         let is_timed = server.usage.count(command) || server.slow.measures(command) || server.latency.is_on();
         if is_timed || server.tracking.is_on() || !server.monitors.is_empty() {
-            self.run_observed(server, command, words, is_timed);
+            self.run_observed(server, command, args, is_timed);
         } else {
-            self.perform(server, command, words);
+            self.perform(server, command, args);
         }
         if self.out.bytes.get(start) == Some(&b'-') {
             server.usage.fail(command);
@@ -278,26 +278,26 @@ impl Session {
 
     #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
     #[inline(always)]
-    fn perform(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
+    fn perform(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
         match command {
-            Known::Store(known) if known.pauses && known.is_script() => self.run_script(server, known, words),
+            Known::Store(known) if known.pauses && known.is_script() => self.run_script(server, known, args),
             // In a transaction, nothing waits.
             Known::Store(known)
-                if known.pauses && !self.transaction.is_running() && known.waits(&words[1..]) =>
+                if known.pauses && !self.transaction.is_running() && known.waits(&args[1..]) =>
             {
-                self.run_waiting(server, known, words);
+                self.run_waiting(server, known, args);
             }
-            Known::Store(known) if server.site.is_guest() && self.forward(server, known, words) => {}
+            Known::Store(known) if server.site.is_guest() && self.forward(server, known, args) => {}
             Known::Store(known) => {
                 if let Err(problem) = server.site.store.select(self.database) {
                     return self.out.error(problem);
                 }
                 if !known.writes {
-                    server.site.store.count_lookups(known, &words[1..]);
+                    server.site.store.count_lookups(known, &args[1..]);
                 }
-                let before = server.before(known, words);
+                let before = server.before(known, args);
                 server.site.store.set_no_touch(self.client.is_no_touch.get());
-                server.site.store.run(known, &words[1..], &mut self.out);
+                server.site.store.run(known, &args[1..], &mut self.out);
                 server.site.store.set_no_touch(false);
                 server.site.store.select_all();
                 if let Some(before) = before {
@@ -310,20 +310,20 @@ impl Session {
                     }
                 }
             }
-            Known::Server(known) => known.run(server, self, words),
+            Known::Server(known) => known.run(server, self, args),
         }
     }
 
     /// Executes a command for those who measure it, or follow keys or commands.
     #[inline(never)]
-    fn run_observed(&mut self, server: &mut Server, command: Known, words: &[&[u8]], is_timed: bool) {
+    fn run_observed(&mut self, server: &mut Server, command: Known, args: &[&[u8]], is_timed: bool) {
         let begin = is_timed.then(clock::instant);
         if server.tracking.is_on()
             && let Known::Store(known) = command
         {
-            server.note_reads(self.client.id, self.database, known, words);
+            server.note_reads(self.client.id, self.database, known, args);
         }
-        self.perform(server, command, words);
+        self.perform(server, command, args);
         if server.tracking.is_on() {
             server.tell_stale(Some(self.client.id));
             let is_over =
@@ -336,14 +336,14 @@ impl Session {
         // A script is shown before its commands.
         let is_script = command.of_store().is_some_and(Command::is_script);
         if !server.monitors.is_empty() && !command.is(commands::UNSEEN) && !is_script {
-            monitor::show(server, self, words);
+            monitor::show(server, self, args);
         }
         if let Some(begin) = begin {
             let took = begin.elapsed();
             server.usage.time(command, took);
             let now = server.site.store.now();
             server.latency.note(command.latency_event(), took, now);
-            server.slow.note(took, now, &self.client, words);
+            server.slow.note(took, now, &self.client, args);
         }
     }
 

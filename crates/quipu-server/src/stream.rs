@@ -16,7 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsStream};
 /// The first byte of every encrypted connection. No command begins with it.
 const HANDSHAKE: u8 = 0x16;
 
-/// Longest time for the exchange of keys, and for the last words of a connection.
+/// Longest time for the exchange of keys, and for the last arguments of a connection.
 const HURRY: Duration = Duration::from_secs(10);
 
 /// The receiving half.

@@ -130,7 +130,7 @@ impl Server {
     }
 
     /// Notes the keys that a client reads with a command.
-    pub(crate) fn note_reads(&mut self, client: u64, database: usize, command: &Command, words: &[&[u8]]) {
+    pub(crate) fn note_reads(&mut self, client: u64, database: usize, command: &Command, args: &[&[u8]]) {
         let Some(mode) = self.tracking.clients.get(&client) else { return };
         let is_wanted = match mode.scope {
             Scope::Read => true,
@@ -148,7 +148,7 @@ impl Server {
             0 => MAX_BYTES,
             max_memory => (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES),
         };
-        for key in keys_of(command, words) {
+        for key in keys_of(command, args) {
             let name = store.name_of(key).into_owned();
             store.note_reader(&name, client, most, max_bytes);
         }

@@ -4,7 +4,7 @@ use quipu_store::{Output, Script};
 use smallvec::SmallVec;
 
 use crate::goal::Goal;
-use crate::resp::{Request, Words, parse, parse_similar};
+use crate::resp::{Args, Request, parse, parse_similar};
 use crate::server::Server;
 use crate::session::{After, Session};
 
@@ -60,21 +60,21 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             }
             at += length;
         }
-        let word = |words: &Words<'a>, index| words.get(index).copied().unwrap_or_default();
+        let arg = |args: &Args<'a>, index| args.get(index).copied().unwrap_or_default();
         if !server.is_divided() {
-            let names = commands.iter().map(|(words, _)| [1, 2].map(|index| word(words, index)));
+            let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
             server.site.store.find_cells(names);
         }
-        for (index, (words, length)) in commands.iter().enumerate() {
+        for (index, (args, length)) in commands.iter().enumerate() {
             session.client.input.set(input.len() - at);
             if !server.is_divided() {
                 server.site.store.expect_cell(index);
             }
-            if *length > server.max_bulk && words.iter().any(|word| word.len() > server.max_bulk) {
+            if *length > server.max_bulk && args.iter().any(|arg| arg.len() > server.max_bulk) {
                 session.out.error("ERR Protocol error: invalid bulk length");
                 return (at, Stop::Close);
             }
-            if let Err(stop) = execute_one(server, session, words) {
+            if let Err(stop) = execute_one(server, session, args) {
                 return (at + stop.taken(*length), stop);
             }
             at += length;
@@ -87,22 +87,22 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
 fn read_ahead<'a>(
     mut input: &'a [u8],
     is_authorized: bool,
-    commands: &mut SmallVec<[(Words<'a>, usize); AHEAD]>,
+    commands: &mut SmallVec<[(Args<'a>, usize); AHEAD]>,
 ) {
     commands.clear();
     // The password changes the limits for later commands.
     let most = if is_authorized { AHEAD } else { 1 };
     let (all, mut previous) = (input.len(), &input[..0]);
     while commands.len() < most && all - input.len() < SHARE {
-        let similar = commands.last().and_then(|(words, _)| parse_similar(previous, words, input));
-        let (words, length) = match similar.map(|words| (words, previous.len())) {
+        let similar = commands.last().and_then(|(args, _)| parse_similar(previous, args, input));
+        let (args, length) = match similar.map(|args| (args, previous.len())) {
             Some(command) => command,
             None => match parse(input, is_authorized) {
-                Request::Command(words, length) => (words, length),
+                Request::Command(args, length) => (args, length),
                 _ => return,
             },
         };
-        commands.push((words, length));
+        commands.push((args, length));
         (previous, input) = input.split_at(length);
     }
 }
@@ -117,26 +117,26 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
             (0, Err(Stop::Close))
         }
         // A malicious page could make a browser send commands after its HTTP headers.
-        Request::Line(words, _) if is_http(&words) => (0, Err(Stop::Close)),
-        Request::Line(words, length) => {
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            (length, execute_one(server, session, &words))
+        Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
+        Request::Line(args, length) => {
+            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+            (length, execute_one(server, session, &args))
         }
-        Request::Command(words, length) => (length, execute_one(server, session, &words)),
+        Request::Command(args, length) => (length, execute_one(server, session, &args)),
     }
 }
 
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> Result<(), Stop> {
+fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result<(), Stop> {
     if session.client.waiting.get() > 0 {
         session.deliver_waiting();
     }
     if server.is_divided() {
-        session.choose_shard(server, words);
+        session.choose_shard(server, args);
     }
     let start = session.out.bytes.len();
-    match session.execute(server, words) {
+    match session.execute(server, args) {
         after @ (After::Go | After::Yield) => {
             if session.out.bytes.get(start) == Some(&b'-') {
                 server.usage.note_error(&session.out.bytes[start..]);
@@ -160,7 +160,7 @@ fn execute_one(server: &mut Server, session: &mut Session, words: &[&[u8]]) -> R
     Err(Stop::Full)
 }
 
-fn is_http(words: &[Vec<u8>]) -> bool {
-    let is = |name: &str| words.first().is_some_and(|word| word.eq_ignore_ascii_case(name.as_bytes()));
+fn is_http(args: &[Vec<u8>]) -> bool {
+    let is = |name: &str| args.first().is_some_and(|arg| arg.eq_ignore_ascii_case(name.as_bytes()));
     is("post") || is("host:")
 }

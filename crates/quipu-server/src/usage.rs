@@ -39,7 +39,7 @@ pub(crate) struct Usage {
     repeated: u64,
     /// By the number of the command.
     commands: Vec<Option<Box<Calls>>>,
-    /// The numbers of errors, by their first word.
+    /// The numbers of errors, by their first argument.
     errors: BTreeMap<String, u64>,
 }
 
@@ -126,10 +126,10 @@ impl Usage {
     /// Counts an error. `reply` begins with it.
     #[cold]
     pub(crate) fn note_error(&mut self, reply: &[u8]) {
-        let word = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
-        let word = String::from_utf8_lossy(word).into_owned();
-        if self.errors.len() < ERRORS || self.errors.contains_key(&word) {
-            *self.errors.entry(word).or_default() += 1;
+        let arg = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
+        let arg = String::from_utf8_lossy(arg).into_owned();
+        if self.errors.len() < ERRORS || self.errors.contains_key(&arg) {
+            *self.errors.entry(arg).or_default() += 1;
         }
     }
 
@@ -145,7 +145,7 @@ impl Usage {
 
     /// Writes the section `Errorstats` of `INFO`.
     pub(crate) fn write_errors(&self, text: &mut String) -> fmt::Result {
-        self.errors.iter().try_for_each(|(word, count)| write!(text, "errorstat_{word}:count={count}\r\n"))
+        self.errors.iter().try_for_each(|(arg, count)| write!(text, "errorstat_{arg}:count={count}\r\n"))
     }
 }
 

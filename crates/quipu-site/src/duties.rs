@@ -205,8 +205,8 @@ mod tests {
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
         paris.store.set_time(1000);
-        for words in [&[b"HSET", RESERVED, b"tokyo", b"there"][..], &[b"SET", b"k", b"v", b"PX", b"100"]] {
-            paris.store.execute(words, &mut Replies::default());
+        for args in [&[b"HSET", RESERVED, b"tokyo", b"there"][..], &[b"SET", b"k", b"v", b"PX", b"100"]] {
+            paris.store.execute(args, &mut Replies::default());
         }
         paris.commit(&mut log, Now::default());
         let mut expired_after = |version: &VersionVector, wall, time| {
@@ -236,10 +236,10 @@ mod tests {
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
         paris.store.write_format(FORMAT);
-        let mut run = |paris: &mut Site, seconds: u64, words: &[&[u8]], input: Input<'_>| {
+        let mut run = |paris: &mut Site, seconds: u64, args: &[&[u8]], input: Input<'_>| {
             let now = Now { wall: 1000 * seconds, steady: 1000 * seconds };
             paris.store.set_time(now.wall);
-            paris.store.execute(words, &mut Replies::default());
+            paris.store.execute(args, &mut Replies::default());
             paris.step(input, &mut log, now, &mut out);
         };
         let members: [&[u8]; 6] = [b"HSET", RESERVED, b"tokyo", b"there", b"oslo", b"away"];

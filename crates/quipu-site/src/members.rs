@@ -117,9 +117,9 @@ impl Site {
         }
     }
 
-    pub(crate) fn call(&mut self, words: &[&[u8]]) -> Reply {
+    pub(crate) fn call(&mut self, args: &[&[u8]]) -> Reply {
         let mut replies = Replies::default();
-        self.store.execute(words, &mut replies);
+        self.store.execute(args, &mut replies);
         replies.take().pop().unwrap_or(Reply::Null)
     }
 }

@@ -66,8 +66,8 @@ impl Task {
 
     /// Returns the keys for whose elements the task waits.
     pub fn sources(&self) -> Vec<&[u8]> {
-        let (command, words) = (self.waits(), self.arguments());
-        command.map(|command| command.sources(&words).map(|at| words[at]).collect()).unwrap_or_default()
+        let (command, args) = (self.waits(), self.arguments());
+        command.map(|command| command.sources(&args).map(|at| args[at]).collect()).unwrap_or_default()
     }
 
     /// Returns true if the task is a command that waits at the site of its client.
@@ -78,8 +78,8 @@ impl Task {
     fn can_wait(&self) -> Option<&'static Command> {
         #[cfg(test)]
         crate::requests::tests::count_work();
-        let [words] = &self.commands[..] else { return None };
-        Command::find(words.first()?).filter(|command| command.can_wait() && self.watched.is_none())
+        let [args] = &self.commands[..] else { return None };
+        Command::find(args.first()?).filter(|command| command.can_wait() && self.watched.is_none())
     }
 
     /// Returns the number of pieces that the only command takes from a stock.
@@ -89,7 +89,7 @@ impl Task {
 
     /// Returns the arguments of the only command.
     fn arguments(&self) -> Vec<&[u8]> {
-        self.commands.iter().take(1).flat_map(|words| &words[1..]).map(|word| &word[..]).collect()
+        self.commands.iter().take(1).flat_map(|args| &args[1..]).map(|arg| &arg[..]).collect()
     }
 }
 
@@ -137,9 +137,9 @@ impl Site {
         if self.store.select(task.database).is_err() {
             return;
         }
-        if let Some(words) = self.store.with_places(command, &task.arguments()) {
+        if let Some(args) = self.store.with_places(command, &task.arguments()) {
             // The client waits for what comes after the present entries.
-            task.commands[0].splice(1.., words.into_iter().map(ByteBuf::from));
+            task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
         let wanted = self.store.wanted(command, &task.arguments());
         self.store.select_all();

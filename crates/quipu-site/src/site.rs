@@ -447,8 +447,8 @@ mod tests {
         tokyo.commit(&mut log, Now::default());
         let mut frames = Vec::new();
         for command in ["SET", "FLUSHALL", "SET", "FLUSHALL"] {
-            let words: &[&[u8]] = if command == "SET" { &[b"SET", b"k", b"v"] } else { &[b"FLUSHALL"] };
-            paris.store.execute(words, &mut Replies::default());
+            let args: &[&[u8]] = if command == "SET" { &[b"SET", b"k", b"v"] } else { &[b"FLUSHALL"] };
+            paris.store.execute(args, &mut Replies::default());
             frames.extend(paris.store.take_frames());
         }
         for frame in frames.into_iter().rev() {

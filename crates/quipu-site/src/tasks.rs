@@ -52,26 +52,24 @@ impl Task {
 
     /// Returns true if the task is one command that may take something.
     pub(crate) fn can_put_back(&self) -> bool {
-        let [words] = &self.commands[..] else { return false };
-        self.pieces().is_some() || hands_out(&words.iter().map(|word| &word[..]).collect::<Vec<_>>())
+        let [args] = &self.commands[..] else { return false };
+        self.pieces().is_some() || hands_out(&args.iter().map(|arg| &arg[..]).collect::<Vec<_>>())
     }
 
     /// Returns the approximate memory of the task, in bytes.
     pub(crate) fn size(&self) -> usize {
-        let words = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
-        size_of::<Self>()
-            + self.key.len()
-            + words.map(|word| size_of::<ByteBuf>() + word.len()).sum::<usize>()
+        let args = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
+        size_of::<Self>() + self.key.len() + args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum::<usize>()
     }
 }
 
 /// Knows what users may do.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
-    fn refuse(&self, user: &str, words: &[&[u8]]) -> Option<String>;
+    fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String>;
 
     /// Returns true if a user may run a command, or `None` if there is no such command. The empty name may run all.
-    fn allows(&self, user: &str, words: &[&[u8]]) -> Option<bool>;
+    fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool>;
 
     /// Returns the host's measures for the budgets of scripts.
     fn gauges(&self) -> Gauges;
@@ -96,11 +94,10 @@ impl Site {
             ceiling: None,
             out,
         };
-        for words in &task.commands {
-            let (words, begin): (Vec<&[u8]>, _) =
-                (words.iter().map(|word| &word[..]).collect(), reply.0.len());
-            client.execute_within_limit(&words, &mut reply);
-            if task.watched.is_some() && begins_batch(&words) && !is_status(&reply.0[begin..]) {
+        for args in &task.commands {
+            let (args, begin): (Vec<&[u8]>, _) = (args.iter().map(|arg| &arg[..]).collect(), reply.0.len());
+            client.execute_within_limit(&args, &mut reply);
+            if task.watched.is_some() && begins_batch(&args) && !is_status(&reply.0[begin..]) {
                 return batch_refusal(reply.0.split_off(begin));
             }
         }
@@ -110,20 +107,20 @@ impl Site {
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
     /// that was moved to another list stays there, where programs look for unfinished work.
     pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
-        let Some(words) = task.commands.first().filter(|_| task.can_put_back()) else { return };
-        let words: Vec<&[u8]> = words.iter().map(|word| &word[..]).collect();
+        let Some(args) = task.commands.first().filter(|_| task.can_put_back()) else { return };
+        let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let replies = replies.take();
         let addition = match (task.pieces(), &replies[..]) {
             // A buyer with an id asks again.
-            (Some(_), [Reply::Integer(_)]) if words.len() == 4 => {
-                Some([words[0], b"ADD", words[2], words[3]].map(<[u8]>::to_vec).into())
+            (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
+                Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
             }
-            _ => addition_of(&words, replies.iter().flat_map(texts).collect()),
+            _ => addition_of(&args, replies.iter().flat_map(texts).collect()),
         };
-        if let Some(words) = addition.filter(|_| self.store.select(task.database).is_ok()) {
-            self.call(&words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        if let Some(args) = addition.filter(|_| self.store.select(task.database).is_ok()) {
+            self.call(&args.iter().map(Vec::as_slice).collect::<Vec<_>>());
             self.store.select_all();
         }
     }
@@ -131,8 +128,8 @@ impl Site {
 
 /// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be counted already. It is
 /// the first command.
-pub fn begins_batch(words: &[&[u8]]) -> bool {
-    words.len() > 2 && words[0].eq_ignore_ascii_case(b"quipu.from")
+pub fn begins_batch(args: &[&[u8]]) -> bool {
+    args.len() > 2 && args[0].eq_ignore_ascii_case(b"quipu.from")
 }
 
 /// Returns a recorded error.
@@ -144,14 +141,14 @@ pub(crate) fn error(text: &str) -> Vec<u8> {
 
 /// Returns true if the reply of a call may be the only copy of something. Such a reply is no larger than the call's keys, or has the
 /// limit of scripts.
-fn hands_out(words: &[&[u8]]) -> bool {
-    let Some(command) = words.first().and_then(|name| Command::find(name)) else { return false };
+fn hands_out(args: &[&[u8]]) -> bool {
+    let Some(command) = args.first().and_then(|name| Command::find(name)) else { return false };
     match command.name {
         "getdel" | "getset" | "lmove" | "blmove" => true,
-        "set" => words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"get")),
+        "set" => args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get")),
         "xreadgroup" => {
             let mut streams = BTreeSet::new();
-            command.keys_in(&words[1..]).all(|at| streams.insert(words[at + 1]))
+            command.keys_in(&args[1..]).all(|at| streams.insert(args[at + 1]))
         }
         name => name.contains("pop") || command.is_script() && command.writes,
     }
@@ -183,10 +180,10 @@ fn texts(reply: &Reply) -> Vec<Vec<u8>> {
 }
 
 /// Returns the command that adds again what another one has taken.
-fn addition_of(words: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
-    let name = words.first()?.to_ascii_lowercase();
-    let is = |word: &&&[u8], end: &str| word.eq_ignore_ascii_case(end.as_bytes());
-    let end = words.iter().rfind(|word| is(word, "left") || is(word, "right"));
+fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
+    let name = args.first()?.to_ascii_lowercase();
+    let is = |arg: &&&[u8], end: &str| arg.eq_ignore_ascii_case(end.as_bytes());
+    let end = args.iter().rfind(|arg| is(arg, "left") || is(arg, "right"));
     let command: &[u8] = match &name[..] {
         _ if taken.is_empty() => return None,
         b"spop" => b"SADD",
@@ -197,7 +194,7 @@ fn addition_of(words: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>>
         _ => return None,
     };
     let names_key = name.starts_with(b"b") || name.ends_with(b"mpop");
-    let key = if names_key { taken.remove(0) } else { words[1].to_vec() };
+    let key = if names_key { taken.remove(0) } else { args[1].to_vec() };
     // What was taken last comes first, and a score before its member.
     taken.reverse();
     Some([vec![command.to_vec(), key], taken].concat())
@@ -221,56 +218,55 @@ struct Client<'a> {
 impl Client<'_> {
     /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
     /// command hands out is never dropped: it either does not run, or may exceed the limit.
-    fn execute_within_limit(&mut self, words: &[&[u8]], reply: &mut Recording) {
-        if !self.has_memory_for(words) {
+    fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
+        if !self.has_memory_for(args) {
             return reply
                 .error("OOM this transaction needs too much memory at the home: the command has not run");
         }
         let (begin, limit) = (reply.0.len(), self.site.requests.limits.reply);
-        if hands_out(words) {
-            return if begin < limit { self.execute(words, reply) } else { reply.error(NOT_RUN) };
+        if hands_out(args) {
+            return if begin < limit { self.execute(args, reply) } else { reply.error(NOT_RUN) };
         }
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { limit });
-        if !reply.within(limit, |reply| self.execute(words, reply)) {
+        if !reply.within(limit, |reply| self.execute(args, reply)) {
             self.is_full = true;
             let writes =
-                words.first().and_then(|name| Command::find(name)).is_none_or(|command| command.writes);
+                args.first().and_then(|name| Command::find(name)).is_none_or(|command| command.writes);
             reply.error(if writes { RAN_TOO_LARGE } else { TOO_LARGE });
         }
     }
 
     /// Returns false if a command needs memory, and the earlier ones have taken far more than their arguments.
-    fn has_memory_for(&mut self, words: &[&[u8]]) -> bool {
-        let grows =
-            || words.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
+    fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
+        let grows = || args.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
         let allocated = self.site.guard.as_ref().and_then(|guard| guard.gauges().allocated);
         let Some(allocated) = allocated.filter(|_| grows()).map(|allocated| allocated()) else { return true };
         let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
         // An argument is also copied into the key and into the frame.
-        *ceiling += words.iter().map(|word| 4 * (word.len() as u64 + 32)).sum::<u64>();
+        *ceiling += args.iter().map(|arg| 4 * (arg.len() as u64 + 32)).sum::<u64>();
         allocated <= *ceiling
     }
 
-    fn execute(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        match words.first().and_then(|name| Command::find(name)) {
-            Some(command) if command.is_script() && command.takes(words.len()) => {
-                match self.site.store.begin_script(command, &words[1..]) {
+    fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
+        match args.first().and_then(|name| Command::find(name)) {
+            Some(command) if command.is_script() && command.takes(args.len()) => {
+                match self.site.store.begin_script(command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
                     Err(problem) => out.error(&problem),
                 }
             }
-            Some(command) => self.call(command, words, out),
-            None if words.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
-                self.site.store.function(&words[1..], out);
+            Some(command) => self.call(command, args, out),
+            None if args.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
+                self.site.store.function(&args[1..], out);
             }
-            None if self.call_other(words, out) => {}
+            None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
         }
     }
 
-    fn refusal(&self, words: &[&[u8]]) -> Option<String> {
+    fn refusal(&self, args: &[&[u8]]) -> Option<String> {
         let guard = self.site.guard.as_ref().filter(|_| !self.user.is_empty())?;
-        guard.refuse(self.user, words)
+        guard.refuse(self.user, args)
     }
 
     /// Delivers a message at this site, and sends it to all linked ones.
@@ -290,32 +286,32 @@ impl Caller for Client<'_> {
         &mut self.site.store
     }
 
-    fn call(&mut self, command: &'static Command, words: &[&[u8]], out: &mut dyn Output) {
-        if self.site.refusal(command.call_grows(words) && !self.site.store.allows_oom()).is_some() {
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+        if self.site.refusal(command.call_grows(args) && !self.site.store.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
-        if let Some(problem) = self.refusal(words) {
+        if let Some(problem) = self.refusal(args) {
             return out.error(&problem);
         }
         if let Err(problem) = self.site.store.select(self.database) {
             return out.error(problem);
         }
-        match self.site.refuse_elsewhere(command, &words[1..]) {
+        match self.site.refuse_elsewhere(command, &args[1..]) {
             Some(problem) => out.error(&problem),
-            None => self.site.store.run(command, &words[1..], out),
+            None => self.site.store.run(command, &args[1..], out),
         }
         self.site.store.select_all();
     }
 
-    fn admit(&mut self, words: &[&[u8]]) -> Result<(), String> {
-        self.refusal(words).map_or(Ok(()), Err)
+    fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
+        self.refusal(args).map_or(Ok(()), Err)
     }
 
-    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
+    fn allows(&self, args: &[&[u8]]) -> Option<bool> {
         self.site
             .guard
             .as_ref()
-            .map_or_else(|| self.site.store.allows(words), |guard| guard.allows(self.user, words))
+            .map_or_else(|| self.site.store.allows(args), |guard| guard.allows(self.user, args))
     }
 
     fn database(&self) -> usize {
@@ -334,10 +330,10 @@ impl Caller for Client<'_> {
         self.site.guard.as_ref().map(|guard| guard.gauges())
     }
 
-    fn call_other(&mut self, words: &[&[u8]], out: &mut dyn Output) -> bool {
-        match words {
+    fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
+        match args {
             [name, channel, payload] if name.eq_ignore_ascii_case(b"publish") => {
-                if let Some(problem) = self.refusal(words) {
+                if let Some(problem) = self.refusal(args) {
                     out.error(&problem);
                 } else {
                     self.publish(channel, payload);
@@ -379,7 +375,7 @@ mod tests {
     #[test]
     fn pieces_of_a_buyer_who_has_gone_are_sold_again() {
         let mut paris = crate::copies::tests::site("paris");
-        let buy = ["QUIPU.STOCK", "TAKE", "k", "3"].map(|word| ByteBuf::from(word.as_bytes()));
+        let buy = ["QUIPU.STOCK", "TAKE", "k", "3"].map(|arg| ByteBuf::from(arg.as_bytes()));
         let task = Task { key: ByteBuf::from("k"), commands: vec![buy.into()], ..Task::default() };
         paris.call(&[b"QUIPU.STOCK", b"ADD", b"k", b"5"]);
         let reply = paris.run(&task, &mut Vec::new());
@@ -408,10 +404,10 @@ mod tests {
             ("BLPOP k l 0", "", ""),
             ("GETDEL k", "v", ""),
         ] {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let taken = taken.split_whitespace().map(|word| word.as_bytes().to_vec()).collect();
-            let words = addition_of(&words, taken).unwrap_or_default().join(&b' ');
-            assert_eq!(String::from_utf8_lossy(&words), addition, "{line}");
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let taken = taken.split_whitespace().map(|arg| arg.as_bytes().to_vec()).collect();
+            let args = addition_of(&args, taken).unwrap_or_default().join(&b' ');
+            assert_eq!(String::from_utf8_lossy(&args), addition, "{line}");
         }
     }
 }

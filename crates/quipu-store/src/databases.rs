@@ -180,10 +180,10 @@ mod tests {
     use crate::{FORMAT, Receipt, Replies, Reply, Store};
 
     fn call(store: &mut Store, database: usize, line: &str) -> Reply {
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
         store.select(database).unwrap();
-        store.execute(&words, &mut replies);
+        store.execute(&args, &mut replies);
         store.select_all();
         replies.take().pop().unwrap()
     }

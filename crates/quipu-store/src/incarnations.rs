@@ -30,7 +30,7 @@ const RETURNS_WITHIN: u64 = 30 * 24 * 60 * 60 * 1000;
 const NUMBER_BITS: u32 = 48;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 
-/// The id of a change: its incarnation and its number there, in one word.
+/// The id of a change: its incarnation and its number there, in one argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Dot(NonZeroU64);
 
@@ -42,8 +42,8 @@ impl Dot {
     pub(crate) const PENDING: u64 = NUMBER_MASK;
 
     pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
-        let word = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
-        Self(NonZeroU64::new(word).expect("changes are numbered from 1"))
+        let arg = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
+        Self(NonZeroU64::new(arg).expect("changes are numbered from 1"))
     }
 
     pub(crate) const fn incarnation(self) -> Incarnation {

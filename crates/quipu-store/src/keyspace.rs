@@ -192,12 +192,12 @@ impl Keyspace {
         self.content(key).filter(|content| content.deadline() > now)
     }
 
-    /// Finds the keys of the next commands. `words` are the first two arguments of each.
-    pub(crate) fn find_cells<'a>(&mut self, words: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
-        self.table.find_all(words.clone().map(|[key, _]| key), &mut self.ahead);
+    /// Finds the keys of the next commands. `args` are the first two arguments of each.
+    pub(crate) fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
+        self.table.find_all(args.clone().map(|[key, _]| key), &mut self.ahead);
         if self.ahead.len() > 1 {
             let mut contents = SmallVec::<[_; 32]>::new();
-            for (cell, [_, name]) in self.ahead.iter().zip(words) {
+            for (cell, [_, name]) in self.ahead.iter().zip(args) {
                 // Other content is in the table, which has been read.
                 if let Some((_, short @ Short::Elsewhere(..))) = self.table.at(*cell)
                     && let Some(content) = self.contents.get(short)

@@ -85,24 +85,24 @@ pub trait Caller {
     fn store(&mut self) -> &mut Store;
 
     /// Executes a command of the store.
-    fn call(&mut self, command: &'static Command, words: &[&[u8]], out: &mut dyn Output) {
-        self.store().run(command, &words[1..], out);
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+        self.store().run(command, &args[1..], out);
     }
 
     /// Executes another command, if scripts can call it. Returns false otherwise.
-    fn call_other(&mut self, words: &[&[u8]], out: &mut dyn Output) -> bool {
-        let _ = (words, out);
+    fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
+        let _ = (args, out);
         false
     }
 
     /// Checks a command that the script answers itself, such as `TIME`. Fails with the error reply.
-    fn admit(&mut self, _words: &[&[u8]]) -> Result<(), String> {
+    fn admit(&mut self, _args: &[&[u8]]) -> Result<(), String> {
         Ok(())
     }
 
     /// Returns true if the script's user may run a command, or `None` if there is no such command.
-    fn allows(&self, words: &[&[u8]]) -> Option<bool> {
-        Command::find(words.first()?).map(|_| true)
+    fn allows(&self, args: &[&[u8]]) -> Option<bool> {
+        Command::find(args.first()?).map(|_| true)
     }
 
     /// Returns the database of the script's client.

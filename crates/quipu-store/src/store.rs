@@ -419,9 +419,9 @@ impl Store {
         }
     }
 
-    /// Finds what the next commands need. `words` are the first two arguments of each. Finding several at once takes less time.
-    pub fn find_cells<'a>(&mut self, words: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
-        self.keys.find_cells(words);
+    /// Finds what the next commands need. `args` are the first two arguments of each. Finding several at once takes less time.
+    pub fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
+        self.keys.find_cells(args);
     }
 
     /// Says that the next command is the one at `index` in the latest call of [`Store::find_cells`], which saves time.

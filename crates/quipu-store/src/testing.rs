@@ -12,13 +12,13 @@ pub(crate) fn store(name: &str, incarnation: u64) -> Store {
 }
 
 /// Returns the reply to a command.
-pub(crate) fn call(store: &mut Store, words: &[&[u8]]) -> Reply {
+pub(crate) fn call(store: &mut Store, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(words, &mut replies);
+    store.execute(args, &mut replies);
     replies.take().remove(0)
 }
 
-/// Returns the reply to a command whose words contain no space.
+/// Returns the reply to a command whose arguments contain no space.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
     call(store, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
 }

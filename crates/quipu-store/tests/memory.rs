@@ -16,7 +16,7 @@ static ALONE: Mutex<()> = Mutex::new(());
 /// Enough for the memory that keys share. They fill the cells that the store reserves at once.
 const KEYS: usize = 16_000;
 
-/// Returns the memory for each key that a command makes. Each key is the second word, and has 8 bytes.
+/// Returns the memory for each key that a command makes. Each key is the second argument, and has 8 bytes.
 fn size_of_key(commands: &[&str]) -> usize {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
@@ -29,8 +29,8 @@ fn size_of_key(commands: &[&str]) -> usize {
         }
         for command in commands {
             let command = command.replace("KEY", &format!("{number:08}"));
-            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            store.execute(&words, &mut Replies::default());
+            let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            store.execute(&args, &mut Replies::default());
         }
     }
     store.take_frames().for_each(drop);
@@ -78,8 +78,8 @@ fn size_of_element(command: &str, other: &str) -> f64 {
     for number in 0..ELEMENTS {
         store.set_time(1_700_000_000_000 + number as u64 / 3);
         for command in [&format!("{command}{number:08}"), other] {
-            let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            store.execute(&words, &mut Replies::default());
+            let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+            store.execute(&args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
     }
@@ -153,8 +153,8 @@ fn a_piece_of_a_copy_takes_memory_for_itself_alone() {
         store.write_format(FORMAT);
         for number in 0..MEMBERS {
             let line = format!("{command} {}", what.replace('e', &format!("{number}-")));
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            store.execute(&words, &mut Replies::default());
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            store.execute(&args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
         let (mut from, mut pieces) = (Some(Cursor::default()), 0);

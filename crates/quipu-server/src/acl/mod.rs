@@ -109,58 +109,58 @@ impl Users {
         &self,
         user: &str,
         command: Known,
-        words: &[&[u8]],
+        args: &[&[u8]],
     ) -> Option<(Denial, &'static str)> {
-        let place = table::place_of(command, words);
+        let place = table::place_of(command, args);
         let name = table()[place].name;
         let Some(user) = self.get(user) else { return Some((Denial::Command, name)) };
         if user.is_unlimited() {
             return None;
         }
         let channels = match name {
-            "publish" | "quipu.relay" => 1..words.len().min(2),
-            "subscribe" | "psubscribe" => 1..words.len(),
+            "publish" | "quipu.relay" => 1..args.len().min(2),
+            "subscribe" | "psubscribe" => 1..args.len(),
             _ => 0..0,
         };
-        let keys = table::keys_of(place, command, words);
-        let call = Call { place, words, keys, channels, has_patterns: name == "psubscribe" };
+        let keys = table::keys_of(place, command, args);
+        let call = Call { place, args, keys, channels, has_patterns: name == "psubscribe" };
         user.denial(&call).map(|denial| (denial, name))
     }
 
     /// Returns true if a user may run a command. Missing arguments count as allowed.
-    pub(crate) fn allows(&self, user: &str, command: Known, words: &[&[u8]]) -> bool {
-        self.denial(user, command, words).is_none()
+    pub(crate) fn allows(&self, user: &str, command: Known, args: &[&[u8]]) -> bool {
+        self.denial(user, command, args).is_none()
     }
 
     /// Returns the option of `SORT` for which a user would have to read all keys, and may not.
-    fn denied_option(&self, user: &str, command: Known, words: &[&[u8]]) -> Option<&'static str> {
+    fn denied_option(&self, user: &str, command: Known, args: &[&[u8]]) -> Option<&'static str> {
         if !command.name().starts_with("sort") {
             return None;
         }
         let is_pattern = |pair: &&[&[u8]]| pair[0].eq_ignore_ascii_case(b"get") || pair[1].contains(&b'*');
-        let option = words.get(2..)?.windows(2).filter(is_pattern).find_map(|pair| {
+        let option = args.get(2..)?.windows(2).filter(is_pattern).find_map(|pair| {
             ["BY", "GET"].into_iter().find(|option| pair[0].eq_ignore_ascii_case(option.as_bytes()))
         })?;
-        let place = table::place_of(command, words);
-        let keys = table::keys_of(place, command, words);
-        let call = Call { place, words, keys, channels: 0..0, has_patterns: false };
+        let place = table::place_of(command, args);
+        let keys = table::keys_of(place, command, args);
+        let call = Call { place, args, keys, channels: 0..0, has_patterns: false };
         (!self.get(user)?.reads_all(&call)).then_some(option)
     }
 }
 
 impl Guard for Rules {
-    fn refuse(&self, user: &str, words: &[&[u8]]) -> Option<String> {
-        let command = Known::find(words).filter(|_| self.is_on)?;
-        if self.range.is_some_and(|range| !range.holds(command, words)) {
+    fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String> {
+        let command = Known::find(args).filter(|_| self.is_on)?;
+        if self.range.is_some_and(|range| !range.holds(command, args)) {
             return Some(IN_SCRIPT.to_owned());
         }
-        let (denial, _) = self.users.denial(user, command, words)?;
+        let (denial, _) = self.users.denial(user, command, args)?;
         Some(in_script(denial))
     }
 
-    fn allows(&self, user: &str, words: &[&[u8]]) -> Option<bool> {
-        let command = Known::find(words)?;
-        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, words))
+    fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
+        let command = Known::find(args)?;
+        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, args))
     }
 
     fn gauges(&self) -> Gauges {
@@ -185,18 +185,18 @@ impl Server {
         &mut self,
         client: &Client,
         command: Known,
-        words: &[&[u8]],
+        args: &[&[u8]],
         occasion: Occasion,
     ) -> Option<String> {
         let user = client.user.borrow();
-        let Some((denial, name)) = self.acl.users.denial(&user, command, words) else {
-            let option = self.acl.users.denied_option(&user, command, words)?;
+        let Some((denial, name)) = self.acl.users.denial(&user, command, args) else {
+            let option = self.acl.users.denied_option(&user, command, args)?;
             return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
         };
         let (reason, object) = match denial {
             Denial::Command => ("command", name.as_bytes()),
-            Denial::Key(at) => ("key", words[at]),
-            Denial::Channel(at) => ("channel", words[at]),
+            Denial::Key(at) => ("key", args[at]),
+            Denial::Channel(at) => ("channel", args[at]),
         };
         let context = match occasion {
             Occasion::Script => "lua",

@@ -56,7 +56,7 @@ pub(super) struct Selector {
     channels: Option<Vec<String>>,
 }
 
-/// The reason for which a command is not allowed, with the position of the word that it is about. The later ones are reported if several
+/// The reason for which a command is not allowed, with the position of the argument that it is about. The later ones are reported if several
 /// selectors refuse a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Denial {
@@ -68,7 +68,7 @@ pub(crate) enum Denial {
 /// A command that a user wants to run.
 pub(super) struct Call<'a> {
     pub(super) place: usize,
-    pub(super) words: &'a [&'a [u8]],
+    pub(super) args: &'a [&'a [u8]],
     /// Positions of keys, with the access to them.
     pub(super) keys: Vec<(usize, u8)>,
     /// Positions of channels.
@@ -91,15 +91,15 @@ impl Selector {
 
     /// Returns the reason for which a command is not allowed.
     pub(super) fn denial(&self, call: &Call<'_>) -> Option<Denial> {
-        let first = call.words.get(1).copied().unwrap_or_default();
+        let first = call.args.get(1).copied().unwrap_or_default();
         let fits = |allowed: &String| first.eq_ignore_ascii_case(allowed.as_bytes());
         if !self.commands.has(call.place)
             && !self.arguments.get(&call.place).is_some_and(|allowed| allowed.iter().any(fits))
         {
             return Some(Denial::Command);
         }
-        let key = call.keys.iter().find(|(at, access)| !self.allows_key(call.words[*at], *access));
-        let is_denied = |at: &usize| !self.allows_channel(call.words[*at], call.has_patterns);
+        let key = call.keys.iter().find(|(at, access)| !self.allows_key(call.args[*at], *access));
+        let is_denied = |at: &usize| !self.allows_channel(call.args[*at], call.has_patterns);
         let channel = call.channels.clone().find(is_denied).map(Denial::Channel);
         key.map(|(at, _)| Denial::Key(*at)).or(channel)
     }
@@ -210,7 +210,7 @@ impl Selector {
     pub(super) fn shown_commands(&self) -> String {
         let has_future = self.commands.has(FUTURE);
         let (all, sign) = if has_future { ("+@all", '-') } else { ("-@all", '+') };
-        let mut words = vec![all.to_owned()];
+        let mut args = vec![all.to_owned()];
         let mut shown = if has_future { Commands::ALL } else { Commands::NONE };
         let (mut rest, mut left) = (self.commands.clone(), (0..CATEGORIES.len()).collect::<Vec<_>>());
         let best = |rest: &Commands, left: &[usize]| {
@@ -225,19 +225,19 @@ impl Selector {
             shown.set_category(category, !has_future);
             rest.set_category(category, has_future);
             left.retain(|other| *other != category);
-            words.push(format!("{sign}@{}", CATEGORIES[category]));
+            args.push(format!("{sign}@{}", CATEGORIES[category]));
         }
         for (place, entry) in table().iter().enumerate() {
             let is_allowed = self.commands.has(place);
             if is_allowed != shown.has(place) {
                 shown.set(place, is_allowed);
-                words.push(format!("{}{}", if is_allowed { '+' } else { '-' }, entry.name));
+                args.push(format!("{}{}", if is_allowed { '+' } else { '-' }, entry.name));
             }
             for argument in self.arguments.get(&place).into_iter().flatten().filter(|_| !is_allowed) {
-                words.push(format!("+{}|{argument}", entry.name));
+                args.push(format!("+{}|{argument}", entry.name));
             }
         }
-        words.join(" ")
+        args.join(" ")
     }
 
     pub(super) fn shown_keys(&self) -> String {

@@ -83,21 +83,21 @@ static PLACES: LazyLock<Vec<usize>> = LazyLock::new(|| {
 
 /// Reads a line such as `copy r,w keyspace write`.
 fn parse(line: &'static str) -> Entry {
-    let mut words = line.split(' ');
-    let (name, keys) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let mut args = line.split(' ');
+    let (name, keys) = (args.next().unwrap_or_default(), args.next().unwrap_or_default());
     let bits = |access: &str| if access.contains('r') { READ } else { 0 } | if access.contains('w') { WRITE } else { 0 };
     let (first, others) = keys.split_once(',').unwrap_or((keys, keys));
     let access = (keys != ".").then(|| [bits(first), bits(others)]);
-    Entry { name, categories: categories(words), access, has_subcommands: false }
+    Entry { name, categories: categories(args), access, has_subcommands: false }
 }
 
 /// Describes a command that the file does not have.
 fn derived(command: Known) -> Entry {
     let (is_quick, is_writer) =
         (command.of_store().is_some_and(|command| command.is_quick), command.may_write());
-    let words = [if is_writer { "write" } else { "read" }, if is_quick { "fast" } else { "slow" }];
+    let args = [if is_writer { "write" } else { "read" }, if is_quick { "fast" } else { "slow" }];
     let access = command.of_store().map(|_| if is_writer { [READ | WRITE; 2] } else { [READ; 2] });
-    Entry { name: command.name(), categories: categories(words.into_iter()), access, has_subcommands: false }
+    Entry { name: command.name(), categories: categories(args.into_iter()), access, has_subcommands: false }
 }
 
 /// Returns the bits of these categories. A command that is not fast is slow.
@@ -138,20 +138,20 @@ pub(super) fn family(place: usize) -> impl Iterator<Item = usize> {
     std::iter::once(place).chain((first..TABLE.len()).filter(is_member))
 }
 
-/// Returns the position of the command or subcommand that a line of words calls.
-pub(super) fn place_of(command: Known, words: &[&[u8]]) -> usize {
+/// Returns the position of the command or subcommand that a line of arguments calls.
+pub(super) fn place_of(command: Known, args: &[&[u8]]) -> usize {
     let place = PLACES[command.number()];
-    let subcommand = words.get(1).filter(|_| TABLE[place].has_subcommands);
-    let subcommand = subcommand.and_then(|word| std::str::from_utf8(word).ok());
-    subcommand.and_then(|word| self::place(&format!("{}|{word}", TABLE[place].name))).unwrap_or(place)
+    let subcommand = args.get(1).filter(|_| TABLE[place].has_subcommands);
+    let subcommand = subcommand.and_then(|arg| std::str::from_utf8(arg).ok());
+    subcommand.and_then(|arg| self::place(&format!("{}|{arg}", TABLE[place].name))).unwrap_or(place)
 }
 
-/// Returns the keys of a call as positions among its words, with the access to each.
-pub(super) fn keys_of(place: usize, command: Known, words: &[&[u8]]) -> Vec<(usize, u8)> {
+/// Returns the keys of a call as positions among its arguments, with the access to each.
+pub(super) fn keys_of(place: usize, command: Known, args: &[&[u8]]) -> Vec<(usize, u8)> {
     let entry = &TABLE[place];
     let Some(access) = entry.access else { return Vec::new() };
     let has = |option: &str, from: usize| {
-        words.iter().skip(from).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
+        args.iter().skip(from).any(|arg| arg.eq_ignore_ascii_case(option.as_bytes()))
     };
     let access = match entry.name {
         "set" if !has("get", 3) => [WRITE; 2],
@@ -159,8 +159,8 @@ pub(super) fn keys_of(place: usize, command: Known, words: &[&[u8]]) -> Vec<(usi
         _ => access,
     };
     let keys: Vec<usize> = match command {
-        Known::Store(command) => Command::keys_in(command, &words[1..]).map(|at| at + 1).collect(),
-        Known::Server(_) => (1..words.len()).collect(),
+        Known::Store(command) => Command::keys_in(command, &args[1..]).map(|at| at + 1).collect(),
+        Known::Server(_) => (1..args.len()).collect(),
     };
     keys.into_iter().enumerate().map(|(number, at)| (at, access[number.min(1)])).collect()
 }
@@ -174,8 +174,8 @@ mod tests {
         assert!(TABLE.is_sorted_by(|one, next| one.name < next.name));
         for command in Known::all() {
             let name = command.name();
-            let words: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
-            assert_eq!(TABLE[place_of(command, &words)].name, name);
+            let args: Vec<&[u8]> = name.split('|').map(str::as_bytes).collect();
+            assert_eq!(TABLE[place_of(command, &args)].name, name);
         }
     }
 
@@ -194,9 +194,9 @@ mod tests {
             ("WATCH k l", &[(1, 0), (2, 0)]),
             ("PING k", &[]),
         ] {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let command = Known::find(&words).unwrap();
-            assert_eq!(keys_of(place_of(command, &words), command, &words), keys, "{line}");
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let command = Known::find(&args).unwrap();
+            assert_eq!(keys_of(place_of(command, &args), command, &args), keys, "{line}");
         }
     }
 }

@@ -135,7 +135,7 @@ impl User {
         &self.passwords
     }
 
-    /// Returns what each selector allows, in words.
+    /// Returns what each selector allows, in arguments.
     pub(crate) fn permissions(&self) -> impl ExactSizeIterator<Item = [(&'static str, String); 3]> {
         self.selectors.iter().map(|selector| {
             [
@@ -153,15 +153,15 @@ impl User {
 
     /// Returns the rules that make this user from a new one.
     pub(super) fn shown(&self) -> String {
-        let mut words: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
-        words.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
-        words.push(self.selectors[0].shown());
-        words.extend(self.selectors[1..].iter().map(|selector| format!("({})", selector.shown())));
-        words.join(" ")
+        let mut args: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
+        args.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
+        args.push(self.selectors[0].shown());
+        args.extend(self.selectors[1..].iter().map(|selector| format!("({})", selector.shown())));
+        args.join(" ")
     }
 }
 
-/// Joins the parts of selectors that were given as several words.
+/// Joins the parts of selectors that were given as several arguments.
 fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
     let mut whole: Vec<String> = Vec::new();
     let mut open: Option<(&str, String)> = None;

@@ -17,10 +17,10 @@ const BITS: i64 = 4096;
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
 
 /// Writes the error for a wrong number of arguments.
-fn wrong_number(session: &mut Session, word: &str) {
+fn wrong_number(session: &mut Session, arg: &str) {
     session
         .out
-        .error(&format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try ACL HELP."));
+        .error(&format!("ERR unknown subcommand or wrong number of arguments for '{arg}'. Try ACL HELP."));
 }
 
 pub(super) fn help(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
@@ -122,8 +122,8 @@ fn show(user: &User, out: &mut Writer) {
 
 /// `ACL SETUSER name [rule ...]`.
 pub(super) fn setuser(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let words: Result<Vec<&str>, _> = arguments.iter().map(|word| std::str::from_utf8(word)).collect();
-    let Ok([name, rules @ ..]) = words.as_deref() else {
+    let args: Result<Vec<&str>, _> = arguments.iter().map(|arg| std::str::from_utf8(arg)).collect();
+    let Ok([name, rules @ ..]) = args.as_deref() else {
         return session.out.error("ERR names and rules of users must be valid UTF-8");
     };
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
@@ -165,7 +165,7 @@ pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]
 pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let most = match arguments {
         [] => Some(10),
-        [word] if super::is(word, "reset") => {
+        [arg] if super::is(arg, "reset") => {
             server.acl.log.clear();
             return session.out.status("OK");
         }
@@ -183,22 +183,22 @@ pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]
 
 /// `ACL DRYRUN user command [argument ...]`: says whether a user may run a command.
 pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let (name, words) = (String::from_utf8_lossy(arguments[0]), &arguments[1..]);
+    let (name, args) = (String::from_utf8_lossy(arguments[0]), &arguments[1..]);
     if server.acl.users.get(&name).is_none() {
         return session.out.error(&format!("ERR User '{name}' not found"));
     }
-    let Some(command) = Known::find(words) else {
-        return session.out.error(&format!("ERR Command '{}' not found", String::from_utf8_lossy(words[0])));
+    let Some(command) = Known::find(args) else {
+        return session.out.error(&format!("ERR Command '{}' not found", String::from_utf8_lossy(args[0])));
     };
-    if !command.takes(words.len()) {
+    if !command.takes(args.len()) {
         return session.out.error(&quipu_store::wrong_number(command.name()));
     }
-    let word = |at: usize| String::from_utf8_lossy(words[at]);
-    let problem = match server.acl.users.denial(&name, command, words) {
+    let arg = |at: usize| String::from_utf8_lossy(args[at]);
+    let problem = match server.acl.users.denial(&name, command, args) {
         None => return session.out.status("OK"),
         Some((Denial::Command, name)) => format!("run the '{name}' command"),
-        Some((Denial::Key(at), _)) => format!("access the '{}' key", word(at)),
-        Some((Denial::Channel(at), _)) => format!("access the '{}' channel", word(at)),
+        Some((Denial::Key(at), _)) => format!("access the '{}' key", arg(at)),
+        Some((Denial::Channel(at), _)) => format!("access the '{}' channel", arg(at)),
     };
     session.out.bulk(format!("This user has no permissions to {problem}").as_bytes());
 }

@@ -65,9 +65,9 @@ pub(super) fn no_touch(_: &mut Server, session: &mut Session, arguments: &[&[u8]
 }
 
 /// Sets an option to `ON` or `OFF`.
-fn switch(option: &Cell<bool>, word: &[u8], out: &mut dyn Output) {
-    if is(word, "on") || is(word, "off") {
-        option.set(is(word, "on"));
+fn switch(option: &Cell<bool>, arg: &[u8], out: &mut dyn Output) {
+    if is(arg, "on") || is(arg, "off") {
+        option.set(is(arg, "on"));
         out.status("OK");
     } else {
         out.error(SYNTAX);
@@ -120,12 +120,12 @@ pub(super) fn unblock(server: &mut Server, session: &mut Session, arguments: &[&
 /// `CLIENT REPLY ON|OFF|SKIP`.
 pub(super) fn reply(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     match arguments[0] {
-        word if is(word, "on") => {
+        arg if is(arg, "on") => {
             session.silence = Silence::None;
             session.out.status("OK");
         }
-        word if is(word, "off") => session.silence = Silence::All,
-        word if is(word, "skip") => {
+        arg if is(arg, "off") => session.silence = Silence::All,
+        arg if is(arg, "skip") => {
             if session.silence != Silence::All {
                 session.silence = Silence::AfterThis;
             }

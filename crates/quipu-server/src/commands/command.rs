@@ -35,8 +35,8 @@ pub(super) fn info(server: &mut Server, session: &mut Session, names: &[&[u8]]) 
     }
     session.out.array(names.len());
     for name in names {
-        let words: Vec<&[u8]> = name.splitn(2, |byte| *byte == b'|').collect();
-        match Known::find(&words).filter(|known| name.eq_ignore_ascii_case(known.name().as_bytes())) {
+        let args: Vec<&[u8]> = name.splitn(2, |byte| *byte == b'|').collect();
+        match Known::find(&args).filter(|known| name.eq_ignore_ascii_case(known.name().as_bytes())) {
             Some(command) => describe(&mut session.out, command),
             None => session.out.null(),
         }
@@ -61,14 +61,14 @@ pub(super) fn list(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
 }
 
 /// `COMMAND GETKEYS command [argument ...]`.
-pub(super) fn getkeys(_: &mut Server, session: &mut Session, words: &[&[u8]]) {
-    let Some(command) = Known::find(words) else {
+pub(super) fn getkeys(_: &mut Server, session: &mut Session, args: &[&[u8]]) {
+    let Some(command) = Known::find(args) else {
         return session.out.error("ERR Invalid command specified");
     };
-    if !command.takes(words.len()) {
+    if !command.takes(args.len()) {
         return session.out.error("ERR Invalid number of arguments specified for command");
     }
-    let keys = command.keys(words);
+    let keys = command.keys(args);
     if keys.is_empty() {
         return session.out.error("ERR The command has no key arguments");
     }
@@ -79,30 +79,30 @@ pub(super) fn getkeys(_: &mut Server, session: &mut Session, words: &[&[u8]]) {
 }
 
 impl Known {
-    /// Returns the keys among the words of a call.
-    pub(crate) fn keys<'a>(self, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    /// Returns the keys among the arguments of a call.
+    pub(crate) fn keys<'a>(self, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
         match self {
-            Self::Store(command) => keys_of(command, words),
+            Self::Store(command) => keys_of(command, args),
             Self::Server(command) if command.keys() == (0, 0, 0) => Vec::new(),
-            Self::Server(_) => words[1..].to_vec(),
+            Self::Server(_) => args[1..].to_vec(),
         }
     }
 
     /// Returns true if a key belongs to the server, or would be one of another database.
     #[inline]
-    pub(crate) fn has_reserved_key(self, words: &[&[u8]]) -> bool {
-        words.iter().any(|word| word.first() == Some(&0)) && self.names_reserved_key(words)
+    pub(crate) fn has_reserved_key(self, args: &[&[u8]]) -> bool {
+        args.iter().any(|arg| arg.first() == Some(&0)) && self.names_reserved_key(args)
     }
 
     #[cold]
-    fn names_reserved_key(self, words: &[&[u8]]) -> bool {
-        self.keys(words).iter().any(|key| key.starts_with(RESERVED))
+    fn names_reserved_key(self, args: &[&[u8]]) -> bool {
+        self.keys(args).iter().any(|key| key.starts_with(RESERVED))
     }
 }
 
-/// Returns the keys among the words of a command.
-pub(crate) fn keys_of<'a>(command: &Command, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
-    command.keys_in(&words[1..]).map(|at| words[at + 1]).collect()
+/// Returns the keys among the arguments of a command.
+pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    command.keys_in(&args[1..]).map(|at| args[at + 1]).collect()
 }
 
 /// Writes the ten fields that Redis 7 has. Tips, key specifications and subcommands are empty.
@@ -169,9 +169,9 @@ mod tests {
             ("WATCH k \0quipu", true),
             ("PUBLISH channel \0quipu", false),
         ] {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let command = Known::find(&words).unwrap();
-            assert_eq!(command.has_reserved_key(&words), is_reserved, "{line:?}");
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let command = Known::find(&args).unwrap();
+            assert_eq!(command.has_reserved_key(&args), is_reserved, "{line:?}");
         }
     }
 }

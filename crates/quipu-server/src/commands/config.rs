@@ -24,7 +24,7 @@ pub(super) fn get(server: &mut Server, session: &mut Session, patterns: &[&[u8]]
 /// `CONFIG SET name value [name value ...]`: changes all settings or none.
 pub(super) fn set(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let (pairs, rest) = arguments.as_chunks::<2>();
-    let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
+    let text = |arg: &[u8]| String::from_utf8_lossy(arg).into_owned();
     let unknown =
         |name: &[u8]| format!("ERR Unknown option or number of arguments for CONFIG SET - '{}'", text(name));
     if let Some(name) = rest.first() {

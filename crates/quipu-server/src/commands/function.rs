@@ -25,9 +25,9 @@ fn change(server: &mut Server, session: &mut Session, name: &[u8], arguments: &[
     if let Some(problem) = server.refusal(true, [&b"load"[..], b"restore"].contains(&name)) {
         return session.out.error(&problem);
     }
-    let words = [&[b"function", name], arguments].concat();
-    if !session.forward_without_keys(server, &words) {
-        server.site.store.function(&words[1..], &mut session.out);
+    let args = [&[b"function", name], arguments].concat();
+    if !session.forward_without_keys(server, &args) {
+        server.site.store.function(&args[1..], &mut session.out);
         session.note_write(server);
     }
 }

@@ -36,7 +36,7 @@ type Run = fn(&mut Server, &mut Session, &[&[u8]]);
 pub(crate) struct ServerCommand {
     /// The name in lower case. A subcommand has the name `command|subcommand`.
     pub(crate) name: &'static str,
-    /// Number of words, as in [`Command::arity`].
+    /// Number of arguments, as in [`Command::arity`].
     arity: i32,
     /// Any of [`OPEN`], [`AT_ONCE`], [`SUBSCRIBED`], [`UNSEEN`], [`GROUP`], [`ALONE`] and [`READY`].
     rules: u8,
@@ -241,15 +241,15 @@ pub(crate) enum Known {
 }
 
 impl Known {
-    /// Returns the command that a line of words calls.
+    /// Returns the command that a line of arguments calls.
     #[inline]
-    pub(crate) fn find(words: &[&[u8]]) -> Option<Self> {
-        match Command::find(words.first()?) {
+    pub(crate) fn find(args: &[&[u8]]) -> Option<Self> {
+        match Command::find(args.first()?) {
             Some(command) if command.has_subcommands() => {
-                Some(subcommand(command.name, words).map_or(Self::Store(command), Self::Server))
+                Some(subcommand(command.name, args).map_or(Self::Store(command), Self::Server))
             }
             Some(command) => Some(Self::Store(command)),
-            None => find(words).map(Self::Server),
+            None => find(args).map(Self::Server),
         }
     }
 
@@ -316,12 +316,12 @@ impl Known {
         }
     }
 
-    /// Returns true if the command can be called with this many words.
+    /// Returns true if the command can be called with this many arguments.
     #[inline]
-    pub(crate) fn takes(self, words: usize) -> bool {
+    pub(crate) fn takes(self, args: usize) -> bool {
         match self {
-            Self::Store(command) => command.takes(words),
-            Self::Server(command) => quipu_store::takes(command.arity, words),
+            Self::Store(command) => command.takes(args),
+            Self::Server(command) => quipu_store::takes(command.arity, args),
         }
     }
 
@@ -351,11 +351,11 @@ impl Known {
         }
     }
 
-    /// Returns the unknown subcommand that a line of words calls, if it does.
+    /// Returns the unknown subcommand that a line of arguments calls, if it does.
     #[inline]
-    pub(crate) fn unknown_subcommand<'a>(self, words: &[&'a [u8]]) -> Option<&'a [u8]> {
-        let word = words.get(1).filter(|_| self.is(GROUP))?;
-        (!is(word, "help")).then_some(*word)
+    pub(crate) fn unknown_subcommand<'a>(self, args: &[&'a [u8]]) -> Option<&'a [u8]> {
+        let arg = args.get(1).filter(|_| self.is(GROUP))?;
+        (!is(arg, "help")).then_some(*arg)
     }
 
     /// Returns true if one of these rules holds for the command.
@@ -374,15 +374,15 @@ fn by_name(name: &[u8]) -> Option<&'static ServerCommand> {
     Some(&COMMANDS[at])
 }
 
-fn find(words: &[&[u8]]) -> Option<&'static ServerCommand> {
-    let command = by_name(words[0]).filter(|_| !words[0].contains(&b'|'))?;
-    let named = if command.rules & GROUP != 0 { subcommand(command.name, words) } else { None };
+fn find(args: &[&[u8]]) -> Option<&'static ServerCommand> {
+    let command = by_name(args[0]).filter(|_| !args[0].contains(&b'|'))?;
+    let named = if command.rules & GROUP != 0 { subcommand(command.name, args) } else { None };
     Some(named.unwrap_or(command))
 }
 
-/// Returns the server's subcommand that a line of words calls.
-fn subcommand(name: &str, words: &[&[u8]]) -> Option<&'static ServerCommand> {
-    by_name(&[name.as_bytes(), b"|", words.get(1)?].concat())
+/// Returns the server's subcommand that a line of arguments calls.
+fn subcommand(name: &str, args: &[&[u8]]) -> Option<&'static ServerCommand> {
+    by_name(&[name.as_bytes(), b"|", args.get(1)?].concat())
 }
 
 impl ServerCommand {
@@ -391,14 +391,14 @@ impl ServerCommand {
         if self.name == "watch" { (1, -1, 1) } else { (0, 0, 0) }
     }
 
-    pub(crate) fn run(&self, server: &mut Server, session: &mut Session, words: &[&[u8]]) {
-        if self.rules & GROUP != 0 && words.len() > 2 {
+    pub(crate) fn run(&self, server: &mut Server, session: &mut Session, args: &[&[u8]]) {
+        if self.rules & GROUP != 0 && args.len() > 2 {
             session.out.error(&quipu_store::wrong_number(&format!("{}|help", self.name)));
-        } else if self.rules & GROUP != 0 && words.len() > 1 {
+        } else if self.rules & GROUP != 0 && args.len() > 1 {
             self.help(session);
         } else {
             let skip = 1 + usize::from(self.name.contains('|'));
-            (self.run)(server, session, &words[skip..]);
+            (self.run)(server, session, &args[skip..]);
         }
     }
 
@@ -420,14 +420,14 @@ fn texts(out: &mut dyn Output, texts: &[&str]) {
     }
 }
 
-/// Returns true if the argument is this word. Case is ignored.
-fn is(argument: &[u8], word: &str) -> bool {
-    argument.eq_ignore_ascii_case(word.as_bytes())
+/// Returns true if the argument is this argument. Case is ignored.
+fn is(argument: &[u8], arg: &str) -> bool {
+    argument.eq_ignore_ascii_case(arg.as_bytes())
 }
 
 /// Returns the error of a subcommand with too many arguments.
-fn wrong_subcommand(command: &str, word: &str) -> String {
-    format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try {command} HELP.")
+fn wrong_subcommand(command: &str, arg: &str) -> String {
+    format!("ERR unknown subcommand or wrong number of arguments for '{arg}'. Try {command} HELP.")
 }
 
 fn count(number: usize) -> i64 {
@@ -444,7 +444,7 @@ mod tests {
     #[test]
     fn commands_are_in_order_and_found() {
         assert!(COMMANDS.is_sorted_by(|one, next| one.name < next.name));
-        let name = |words: &[&[u8]]| Known::find(words).map(Known::name);
+        let name = |args: &[&[u8]]| Known::find(args).map(Known::name);
         assert_eq!(name(&[b"PING"]), Some("ping"));
         assert_eq!(name(&[b"Client", b"LIST"]), Some("client|list"));
         assert_eq!(name(&[b"CLIENT", b"no"]), Some("client"));

@@ -75,24 +75,24 @@ impl Session {
     }
 
     fn unsubscribe(&mut self, server: &mut Server, is_pattern: bool, names: &[&[u8]]) {
-        let word = if is_pattern { "punsubscribe" } else { "unsubscribe" };
+        let arg = if is_pattern { "punsubscribe" } else { "unsubscribe" };
         let all: Vec<Vec<u8>> = self.subscriptions.of_kind(is_pattern).iter().cloned().collect();
         let all: Vec<&[u8]> = all.iter().map(Vec::as_slice).collect();
         let names = if names.is_empty() { &all } else { names };
         if names.is_empty() {
-            self.confirm(word, None);
+            self.confirm(arg, None);
         }
         for name in names {
             self.subscriptions.remove(server, is_pattern, name, self.client.id);
-            self.confirm(word, Some(name));
+            self.confirm(arg, Some(name));
         }
         self.show_state();
     }
 
-    fn confirm(&mut self, word: &str, name: Option<&[u8]>) {
+    fn confirm(&mut self, arg: &str, name: Option<&[u8]>) {
         self.has_messages = true;
         self.out.push(3);
-        self.out.bulk(word.as_bytes());
+        self.out.bulk(arg.as_bytes());
         match name {
             Some(name) => self.out.bulk(name),
             None => self.out.null(),

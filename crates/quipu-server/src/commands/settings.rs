@@ -61,7 +61,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
         "latency-tracking",
         |server| if server.usage.durations.are_kept { "yes" } else { "no" }.to_owned(),
         |server, value| {
-            let is_on = ["no", "yes"].iter().position(|word| value.eq_ignore_ascii_case(word));
+            let is_on = ["no", "yes"].iter().position(|arg| value.eq_ignore_ascii_case(arg));
             server.usage.durations.are_kept = is_on.ok_or("argument must be 'yes' or 'no'")? == 1;
             Ok(())
         },
@@ -73,7 +73,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
             shown.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         },
         |server, value| {
-            let percent = |word: &str| word.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
+            let percent = |arg: &str| arg.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
             let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
             server.usage.durations.shown =
                 percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
@@ -373,8 +373,8 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
 
 /// Returns true for pairs of seconds and changes.
 fn is_save_points(value: &str) -> bool {
-    let words = || value.split_whitespace();
-    words().count().is_multiple_of(2) && words().all(|word| word.parse::<u64>().is_ok())
+    let args = || value.split_whitespace();
+    args().count().is_multiple_of(2) && args().all(|arg| arg.parse::<u64>().is_ok())
 }
 
 /// Accepts only the current value, for settings that cannot be changed while the server runs.

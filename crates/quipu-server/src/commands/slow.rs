@@ -10,8 +10,8 @@ use crate::monitor::secrets_from;
 use crate::server::{Client, Server};
 use crate::session::Session;
 
-/// Most words of a slow command that are kept, and most bytes of each word, as in Redis.
-const WORDS: usize = 32;
+/// Most arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
+const MAX_ARGS: usize = 32;
 const BYTES: usize = 128;
 
 /// Constant-time commands are measured only if the limit for slow commands is below this, in microseconds.
@@ -30,7 +30,7 @@ struct Entry {
     id: i64,
     seconds: u64,
     micros: u128,
-    words: Vec<Vec<u8>>,
+    args: Vec<Vec<u8>>,
     address: String,
     client: Vec<u8>,
 }
@@ -48,7 +48,7 @@ impl SlowLog {
         self.slower_than >= 0 && (!command.is_quick() || self.slower_than < QUICK)
     }
 
-    pub(crate) fn note(&mut self, took: Duration, now: u64, client: &Client, words: &[&[u8]]) {
+    pub(crate) fn note(&mut self, took: Duration, now: u64, client: &Client, args: &[&[u8]]) {
         let micros = took.as_micros();
         if self.slower_than < 0 || micros < u128::from(self.slower_than.unsigned_abs()) {
             return;
@@ -57,7 +57,7 @@ impl SlowLog {
             id: self.next,
             seconds: now / 1000,
             micros,
-            words: shortened(words),
+            args: shortened(args),
             address: client.address.clone(),
             client: client.name.borrow().clone(),
         });
@@ -66,19 +66,19 @@ impl SlowLog {
     }
 }
 
-fn shortened(words: &[&[u8]]) -> Vec<Vec<u8>> {
-    let shown = if words.len() > WORDS { WORDS - 1 } else { words.len() };
-    let short = |word: &&[u8]| match word.split_at_checked(BYTES) {
+fn shortened(args: &[&[u8]]) -> Vec<Vec<u8>> {
+    let shown = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
+    let short = |arg: &&[u8]| match arg.split_at_checked(BYTES) {
         Some((begin, rest)) if !rest.is_empty() => {
             [begin, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
         }
-        _ => word.to_vec(),
+        _ => arg.to_vec(),
     };
-    let secrets = secrets_from(words);
-    let shown_word = |(at, word)| if at < secrets { short(word) } else { b"(redacted)".to_vec() };
-    let mut short: Vec<_> = words[..shown].iter().enumerate().map(shown_word).collect();
-    if shown < words.len() {
-        short.push(format!("... ({} more arguments)", words.len() - shown).into_bytes());
+    let secrets = secrets_from(args);
+    let shown_arg = |(at, arg)| if at < secrets { short(arg) } else { b"(redacted)".to_vec() };
+    let mut short: Vec<_> = args[..shown].iter().enumerate().map(shown_arg).collect();
+    if shown < args.len() {
+        short.push(format!("... ({} more arguments)", args.len() - shown).into_bytes());
     }
     short
 }
@@ -100,8 +100,8 @@ pub(super) fn get(server: &mut Server, session: &mut Session, arguments: &[&[u8]
         out.integer(entry.id);
         out.integer(i64::try_from(entry.seconds).unwrap_or(i64::MAX));
         out.integer(i64::try_from(entry.micros).unwrap_or(i64::MAX));
-        out.array(entry.words.len());
-        entry.words.iter().for_each(|word| out.bulk(word));
+        out.array(entry.args.len());
+        entry.args.iter().for_each(|arg| out.bulk(arg));
         out.bulk(entry.address.as_bytes());
         out.bulk(&entry.client);
     }

@@ -16,12 +16,12 @@ const OTHER_SCOPE: &str =
 pub(super) fn tracking(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let client = session.client.id;
     let result = Options::parse(server, &arguments[1..]).and_then(|options| match arguments[0] {
-        word if is(word, "on") => {
+        arg if is(arg, "on") => {
             let mode = options.mode(server.tracking.clients.get(&client))?;
             server.begin_tracking(client, mode);
             Ok(())
         }
-        word if is(word, "off") => {
+        arg if is(arg, "off") => {
             server.end_tracking(client);
             Ok(())
         }
@@ -45,10 +45,10 @@ struct Options {
 }
 
 impl Options {
-    fn parse(server: &Server, mut words: &[&[u8]]) -> Result<Self, String> {
+    fn parse(server: &Server, mut args: &[&[u8]]) -> Result<Self, String> {
         let mut options = Self::default();
-        while let Some((option, rest)) = words.split_first() {
-            words = match (rest, option) {
+        while let Some((option, rest)) = args.split_first() {
+            args = match (rest, option) {
                 ([id, rest @ ..], option) if is(option, "redirect") => {
                     if options.redirect.is_some() {
                         return Err("ERR A client can only redirect to a single other client".to_owned());
@@ -140,10 +140,10 @@ pub(super) fn caching(server: &mut Server, session: &mut Session, arguments: &[&
         );
     };
     let (wanted, problem) = match arguments[0] {
-        word if is(word, "yes") => {
+        arg if is(arg, "yes") => {
             (Scope::OptIn, "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
         }
-        word if is(word, "no") => {
+        arg if is(arg, "no") => {
             (Scope::OptOut, "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
         }
         _ => return session.out.error(SYNTAX),

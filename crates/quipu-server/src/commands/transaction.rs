@@ -85,17 +85,17 @@ impl Transaction {
     }
 
     /// Adds a command to the queue, or returns the error reply.
-    pub(crate) fn push(&mut self, command: Known, words: &[&[u8]]) -> Result<(), &'static str> {
+    pub(crate) fn push(&mut self, command: Known, args: &[&[u8]]) -> Result<(), &'static str> {
         let Stage::Queueing(queue) = &mut self.stage else { return Ok(()) };
-        if !queue.is_empty() && begins_batch(words) {
+        if !queue.is_empty() && begins_batch(args) {
             return Err("ERR QUIPU.FROM must be the first command of its transaction");
         }
-        let bytes = self.queued_bytes + words.iter().map(|word| OVERHEAD + word.len()).sum::<usize>();
+        let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
         if bytes > MAX_QUEUED {
             return Err("ERR the commands of this transaction exceed 1 GB");
         }
         self.queued_bytes = bytes;
-        queue.push((command, words.iter().map(|word| word.to_vec()).collect()));
+        queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));
         Ok(())
     }
 
@@ -198,21 +198,21 @@ impl Session {
     /// Returns the error if the keys of a transaction do not belong together, or not to this server any more.
     fn misplaced_queue(&self, server: &Server, queue: &[(Known, Vec<Vec<u8>>)]) -> Option<String> {
         server.ranges.as_ref()?;
-        let words: Vec<(Known, Vec<&[u8]>)> = queue
+        let args: Vec<(Known, Vec<&[u8]>)> = queue
             .iter()
-            .map(|(command, words)| (*command, words.iter().map(Vec::as_slice).collect()))
+            .map(|(command, args)| (*command, args.iter().map(Vec::as_slice).collect()))
             .collect();
-        server.misplaced_keys(&self.client, words.iter().flat_map(|(command, words)| command.keys(words)))
+        server.misplaced_keys(&self.client, args.iter().flat_map(|(command, args)| command.keys(args)))
     }
 
     /// Runs a command of a transaction, if the client's user may still do so.
-    fn run_queued(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
+    fn run_queued(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
         if server.acl.is_on
-            && let Some(problem) = server.deny(&self.client, command, words, Occasion::Exec)
+            && let Some(problem) = server.deny(&self.client, command, args, Occasion::Exec)
         {
             self.out.error(&problem);
-        } else if !(server.is_divided() && self.run_everywhere(server, command, words)) {
-            self.run(server, command, words);
+        } else if !(server.is_divided() && self.run_everywhere(server, command, args)) {
+            self.run(server, command, args);
         }
     }
 }
@@ -229,9 +229,9 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         return session.out.error("ERR EXEC without MULTI");
     };
     let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
-    let calls = || queue.iter().filter_map(|(command, words)| Some((command.of_store()?, words)));
+    let calls = || queue.iter().filter_map(|(command, args)| Some((command.of_store()?, args)));
     let writes = calls().any(|(command, _)| command.writes);
-    let grows = calls().any(|(command, words)| command.call_grows(words));
+    let grows = calls().any(|(command, args)| command.call_grows(args));
     // A server that only reads has refused all commands that write, except scripts, which may only read.
     let writes = writes && !server.site.only_reads();
     if session.transaction.is_broken {
@@ -254,16 +254,16 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         let start = session.out.bytes.len();
         let ceiling = memory_ceiling(server, grows);
         session.out.array(queue.len());
-        for (command, words) in queue {
-            let (words, begin): (Vec<&[u8]>, _) =
-                (words.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
+        for (command, args) in queue {
+            let (args, begin): (Vec<&[u8]>, _) =
+                (args.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
             if command.grows() && ceiling.is_some_and(|ceiling| used_memory(server) > ceiling) {
                 session.out.error("OOM command not allowed when used memory > 'maxmemory'.");
             } else {
-                session.run_queued(server, command, &words);
+                session.run_queued(server, command, &args);
             }
             server.spill();
-            if begins_batch(&words) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+') {
+            if begins_batch(&args) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+') {
                 session.refuse_batch(start, begin);
                 break;
             }

@@ -52,9 +52,9 @@ impl Call {
     }
 
     /// Executes a command. An error reply is a problem.
-    pub(super) async fn run(&self, words: &[&[u8]]) -> Result<Reply, Problem> {
-        match self.desk.run(encode(words)).await.pop() {
-            Some(Reply::Error(error)) => Err(Problem::of_call(words, &error)),
+    pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
+        match self.desk.run(encode(args)).await.pop() {
+            Some(Reply::Error(error)) => Err(Problem::of_call(args, &error)),
             reply => Ok(reply.unwrap_or(Reply::Null)),
         }
     }

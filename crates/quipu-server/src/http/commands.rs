@@ -45,7 +45,7 @@ pub(super) fn endpoints() -> [Endpoint; 1] {
 async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Problem> {
     call.refuse_id()?;
     let is_empty = match &commands {
-        Commands::One(words) => words.is_empty(),
+        Commands::One(args) => args.is_empty(),
         Commands::Several(several) => several.iter().any(Vec::is_empty),
     };
     if is_empty {
@@ -53,14 +53,13 @@ async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Proble
         return Err(Problem::new(StatusCode::BAD_REQUEST, detail, cure));
     }
     let several = match commands {
-        Commands::One(words) => {
-            let reply = call.run(&words.iter().map(|word| &word.0[..]).collect::<Vec<_>>()).await?;
+        Commands::One(args) => {
+            let reply = call.run(&args.iter().map(|arg| &arg.0[..]).collect::<Vec<_>>()).await?;
             return Ok(Json(Results::One(Outcome::Result(reply))));
         }
         Commands::Several(several) => several,
     };
-    let input =
-        several.iter().flat_map(|words| encode(&words.iter().map(|word| &word.0).collect::<Vec<_>>()));
+    let input = several.iter().flat_map(|args| encode(&args.iter().map(|arg| &arg.0).collect::<Vec<_>>()));
     let mut results: Vec<Outcome> = call.desk.run(input.collect()).await.into_iter().map(outcome).collect();
     if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));

@@ -117,8 +117,8 @@ impl Endpoint {
         name: &'static str,
     ) -> Self {
         Self::new(method, path, about, async move |call: Call, _: Nothing| {
-            let words: Vec<&[u8]> = std::iter::once(name.as_bytes()).chain(call.parts()).collect();
-            call.run(&words).await.map(|_| Done)
+            let args: Vec<&[u8]> = std::iter::once(name.as_bytes()).chain(call.parts()).collect();
+            call.run(&args).await.map(|_| Done)
         })
     }
 

@@ -249,15 +249,15 @@ fn pattern(prefix: &[u8]) -> Vec<u8> {
     prefix.iter().flat_map(escape).chain([b'*']).collect()
 }
 
-async fn call(caller: &mut Caller, words: &[&[u8]]) -> Reply {
-    let reply = caller.run(encode(words)).await;
+async fn call(caller: &mut Caller, args: &[&[u8]]) -> Reply {
+    let reply = caller.run(encode(args)).await;
     reply::read(&reply).pop().unwrap_or(Reply::Null)
 }
 
 /// Reads a key, and encodes its event. Returns `None` if the user may not read the key.
 async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
     let r#type = call(caller, &[b"TYPE", &key]).await.text()?;
-    let words: &[&[u8]] = match &r#type.0[..] {
+    let args: &[&[u8]] = match &r#type.0[..] {
         b"string" => &[b"GET", &key],
         b"hash" => &[b"HSCAN", &key, b"0", b"COUNT", SHOWN],
         b"set" => &[b"SSCAN", &key, b"0", b"COUNT", SHOWN],
@@ -265,8 +265,7 @@ async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
         b"list" => &[b"LRANGE", &key, b"0", LAST_SHOWN],
         _ => &[],
     };
-    let value = match (&r#type.0[..], if words.is_empty() { Reply::Null } else { call(caller, words).await })
-    {
+    let value = match (&r#type.0[..], if args.is_empty() { Reply::Null } else { call(caller, args).await }) {
         (_, error @ Reply::Error(_)) => json!(error),
         (b"zset", reply) => json!(entries(reply)),
         (b"hash", reply) => json!(pairs(reply)),

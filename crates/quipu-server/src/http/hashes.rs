@@ -54,9 +54,9 @@ async fn write(call: Call, Fields { fields }: Fields) -> Result<Done, Problem> {
     if fields.0.is_empty() {
         return Ok(Done);
     }
-    let mut words = vec![b"HSET", call.key()];
-    words.extend(fields.0.iter().flat_map(|(name, value)| [&name.0[..], &value.0]));
-    call.run(&words).await.map(|_| Done)
+    let mut args = vec![b"HSET", call.key()];
+    args.extend(fields.0.iter().flat_map(|(name, value)| [&name.0[..], &value.0]));
+    call.run(&args).await.map(|_| Done)
 }
 
 async fn read_field(call: Call, _: Nothing) -> Result<Json<Shown>, Problem> {

@@ -18,7 +18,7 @@ pub(super) struct Problem {
     detail: String,
     /// A way to solve the problem.
     cure: String,
-    /// The first word of the server's error, such as `WRONGTYPE`.
+    /// The first argument of the server's error, such as `WRONGTYPE`.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
 }
@@ -94,9 +94,9 @@ impl Problem {
     }
 
     /// Describes the error reply to a command.
-    pub(super) fn of_call(words: &[&[u8]], error: &str) -> Self {
+    pub(super) fn of_call(args: &[&[u8]], error: &str) -> Self {
         let problem = Self::of_reply(error);
-        let is_own = words.first().is_some_and(|name| name.to_ascii_lowercase().starts_with(b"quipu."));
+        let is_own = args.first().is_some_and(|name| name.to_ascii_lowercase().starts_with(b"quipu."));
         if is_own && problem.cure == OF_REDIS {
             return Self { cure: "correct the request; see the Quipu manual".to_owned(), ..problem };
         }

@@ -45,9 +45,9 @@ async fn add(call: Call, Members { members }: Members) -> Result<Done, Problem> 
     if members.is_empty() {
         return Ok(Done);
     }
-    let mut words = vec![b"SADD", call.key()];
-    words.extend(members.iter().map(|member| &member.0[..]));
-    call.run(&words).await.map(|_| Done)
+    let mut args = vec![b"SADD", call.key()];
+    args.extend(members.iter().map(|member| &member.0[..]));
+    call.run(&args).await.map(|_| Done)
 }
 
 async fn ask(call: Call, _: Nothing) -> Result<Json<Contained>, Problem> {

@@ -70,9 +70,9 @@ async fn take(call: Call, pieces: Pieces) -> Result<Json<Left>, Problem> {
 
 async fn change(call: &Call, action: &[u8], pieces: Pieces) -> Result<Json<Left>, Problem> {
     let count = pieces.count.unwrap_or_else(|| 1.into());
-    let mut words = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
-    words.extend(call.id.iter().flat_map(|id| [b"ID".as_slice(), id]));
-    let reply = call.run(&words).await?;
+    let mut args = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
+    args.extend(call.id.iter().flat_map(|id| [b"ID".as_slice(), id]));
+    let reply = call.run(&args).await?;
     let left = reply.number().ok_or_else(|| {
         let detail = "the sites have not agreed in time, and nothing was sold";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail, "try again")

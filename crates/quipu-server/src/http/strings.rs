@@ -48,9 +48,9 @@ pub(super) fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
 
 async fn write(call: Call, new: New) -> Result<Done, Problem> {
     let seconds = new.seconds.map(|seconds| seconds.to_string());
-    let mut words = vec![b"SET", call.key(), &new.value.0];
+    let mut args = vec![b"SET", call.key(), &new.value.0];
     if let Some(seconds) = &seconds {
-        words.extend([&b"EX"[..], seconds.as_bytes()]);
+        args.extend([&b"EX"[..], seconds.as_bytes()]);
     }
-    call.run(&words).await.map(|_| Done)
+    call.run(&args).await.map(|_| Done)
 }

@@ -24,7 +24,7 @@ use crate::shard::Handle;
 use crate::tasks::spawn;
 use crate::transfer::patiently;
 
-/// Longest time for the last words of a site that stops.
+/// Longest time for the last arguments of a site that stops.
 pub(super) const HURRY: Duration = Duration::from_millis(500);
 
 /// Most bytes of one message.

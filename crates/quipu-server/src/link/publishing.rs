@@ -142,14 +142,12 @@ impl Server {
 
     /// Returns true if a command must [wait](wait_for_room) because it can publish.
     #[cold]
-    pub(crate) fn throttles(&self, session: &Session, command: Known, words: &[&[u8]]) -> bool {
+    pub(crate) fn throttles(&self, session: &Session, command: Known, args: &[&[u8]]) -> bool {
         let must_wait = match command.name() {
-            "exec" => {
-                session.transaction.commands().any(|(command, words)| self.may_publish(*command, words))
-            }
+            "exec" => session.transaction.commands().any(|(command, args)| self.may_publish(*command, args)),
             _ if session.transaction.is_open() => false,
-            "publish" => self.congestion.is_full && !self.bypasses_full_queues(words[1]),
-            _ => self.may_publish(command, words),
+            "publish" => self.congestion.is_full && !self.bypasses_full_queues(args[1]),
+            _ => self.may_publish(command, args),
         };
         session.client.is_throttled.set(must_wait);
         must_wait
@@ -164,9 +162,9 @@ impl Server {
     }
 
     /// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.
-    fn may_publish(&self, command: Known, words: &[impl AsRef<[u8]>]) -> bool {
-        let (store, first) = (&self.site.store, words.get(1).map_or(&[][..], AsRef::as_ref));
-        let mentions = |text: &[u8]| text.windows(7).any(|word| word.eq_ignore_ascii_case(b"publish"));
+    fn may_publish(&self, command: Known, args: &[impl AsRef<[u8]>]) -> bool {
+        let (store, first) = (&self.site.store, args.get(1).map_or(&[][..], AsRef::as_ref));
+        let mentions = |text: &[u8]| text.windows(7).any(|arg| arg.eq_ignore_ascii_case(b"publish"));
         let is_in_source = match command.name() {
             "publish" => return true,
             "eval" | "eval_ro" => mentions(first),
@@ -174,7 +172,7 @@ impl Server {
             "fcall" | "fcall_ro" => store.function_code(first).is_some_and(mentions),
             _ => return false,
         };
-        is_in_source || words.iter().any(|word| word.as_ref().eq_ignore_ascii_case(b"publish"))
+        is_in_source || args.iter().any(|arg| arg.as_ref().eq_ignore_ascii_case(b"publish"))
     }
 }
 

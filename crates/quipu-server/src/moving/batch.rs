@@ -5,8 +5,8 @@ use quipu_rdb::Texts;
 /// Maximum size of a transaction that is applied atomically, in bytes. A larger one is applied in parts.
 const MAX_SIZE: usize = 64 << 20;
 
-/// Estimated memory of a word apart from its bytes.
-const WORD: usize = 32;
+/// Estimated memory of an argument apart from its bytes.
+const ARG_OVERHEAD: usize = 32;
 
 #[derive(Default)]
 pub(super) struct Batch {
@@ -30,7 +30,7 @@ impl Batch {
         } else if is_named(&command, "discard") {
             *self = Self::default();
         } else {
-            self.size += command.iter().map(|word| WORD + word.len()).sum::<usize>();
+            self.size += command.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
             self.commands.push(command);
         }
         if self.is_open && self.size < MAX_SIZE {

@@ -87,12 +87,12 @@ fn listed(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
     for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
         // Names are quoted as in an inline command.
-        let words = match parse(format!("{line}\n").as_bytes(), true) {
-            Request::Line(words, _) => words,
+        let args = match parse(format!("{line}\n").as_bytes(), true) {
+            Request::Line(args, _) => args,
             _ => Vec::new(),
         };
-        let pairs = words.as_chunks::<2>().0;
-        let value = |name: &[u8]| pairs.iter().find(|[word, _]| word == name).map(|[_, value]| &value[..]);
+        let pairs = args.as_chunks::<2>().0;
+        let value = |name: &[u8]| pairs.iter().find(|[arg, _]| arg == name).map(|[_, value]| &value[..]);
         match (value(b"file").map(String::from_utf8_lossy), value(b"type")) {
             // The file is no longer needed.
             (_, Some(b"h")) => {}

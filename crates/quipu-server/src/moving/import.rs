@@ -186,15 +186,15 @@ impl Import {
     }
 
     /// Sends a command, and waits for its reply.
-    pub(super) fn ask(&mut self, words: &[&[u8]]) -> Result<Reply, ImportError> {
-        self.send(words, Sent::Question)?;
+    pub(super) fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
+        self.send(args, Sent::Question)?;
         self.finish()?;
         Ok(std::mem::replace(&mut self.latest, Reply::Null))
     }
 
     /// Does the same for a command that replies with a text. Any other reply ends the import.
-    pub(super) fn text(&mut self, words: &[&[u8]]) -> Result<String, ImportError> {
-        match self.ask(words)? {
+    pub(super) fn text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
+        match self.ask(args)? {
             Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
             Reply::Error(error) => Err(ImportError::Refused(error)),
             other => Err(ImportError::Refused(format!("{other:?}"))),
@@ -269,9 +269,9 @@ impl Import {
         // 0 stands for no deadline.
         let deadline = piece.deadline.map_or(0, |deadline| deadline.max(1)).to_string();
         let dump = seal_dump(piece.content, u16::try_from(version).unwrap_or(u16::MAX));
-        let words: [&[u8]; 6] = [b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
-        let words = &words[..if self.replaces { 6 } else { 5 }];
-        self.send_to(piece.database, words, Sent::Key(piece.key.clone()))?;
+        let args: [&[u8]; 6] = [b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
+        let args = &args[..if self.replaces { 6 } else { 5 }];
+        self.send_to(piece.database, args, Sent::Key(piece.key.clone()))?;
         if piece.has_more {
             self.finish()?;
             self.has_begun = !matches!(self.latest, Reply::Error(_));
@@ -285,35 +285,34 @@ impl Import {
             return Ok(());
         }
         let pairs = |members: &Texts, scores: &[f64]| {
-            let mut words = Texts::default();
+            let mut args = Texts::default();
             for (member, score) in members.iter().zip(scores) {
-                words.push(score.to_string().as_bytes());
-                words.push(member);
+                args.push(score.to_string().as_bytes());
+                args.push(member);
             }
-            words
+            args
         };
         // The source of a replay removes expired fields itself.
         let now = if self.is_replaying { 0 } else { clock::wall() };
-        let (command, words) = match Value::read(&piece.content, version, now) {
-            Some(Value::List(words)) => ("RPUSH", words),
-            Some(Value::Set(words)) => ("SADD", words),
-            Some(Value::Hash(words)) => ("HSET", words),
+        let (command, args) = match Value::read(&piece.content, version, now) {
+            Some(Value::List(args)) => ("RPUSH", args),
+            Some(Value::Set(args)) => ("SADD", args),
+            Some(Value::Hash(args)) => ("HSET", args),
             Some(Value::Scores(members, scores)) => ("ZADD", pairs(&members, &scores)),
             _ => {
                 self.leave_out("a part is damaged", &piece.key);
                 return Ok(());
             }
         };
-        if !words.is_empty() {
-            let words: Vec<&[u8]> =
-                [command.as_bytes(), &piece.key].into_iter().chain(words.iter()).collect();
-            self.send_to(piece.database, &words, Sent::More(piece.key.clone()))?;
+        if !args.is_empty() {
+            let args: Vec<&[u8]> = [command.as_bytes(), &piece.key].into_iter().chain(args.iter()).collect();
+            self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
         }
         if let Some(deadline) = piece.deadline.filter(|_| !self.is_replaying) {
             // If the key has expired meanwhile, this piece has created it again without a TTL.
             let deadline = deadline.to_string();
-            let words: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, deadline.as_bytes()];
-            self.send_to(piece.database, &words, Sent::More(piece.key.clone()))?;
+            let args: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, deadline.as_bytes()];
+            self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
         }
         Ok(())
     }
@@ -333,11 +332,11 @@ impl Import {
         Ok(())
     }
 
-    fn run_one(&mut self, words: &[&[u8]]) -> Result<(), ImportError> {
-        let Some(name) = words.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
-        let command = Known::find(words);
+    fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
+        let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
+        let command = Known::find(args);
         let keys =
-            command.map_or_else(|| words.get(1).copied().into_iter().collect(), |known| known.keys(words));
+            command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys(args));
         let key =
             keys.get(destination(command.map_or("", Known::name), keys.len())).copied().unwrap_or_default();
         let label = || {
@@ -348,7 +347,7 @@ impl Import {
         };
         match &name[..] {
             b"select" => {
-                let number = words.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
+                let number = args.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
                 self.database = number.unwrap_or(u64::MAX);
                 Ok(())
             }
@@ -360,19 +359,17 @@ impl Import {
             }
             // No key is in that database.
             b"flushdb" if self.database >= DATABASES as u64 => Ok(()),
-            b"flushall" | b"swapdb" => self.send_to(0, words, Sent::Command(label())),
-            b"function" | b"script" => self.send(words, Sent::Command(label())),
+            b"flushall" | b"swapdb" => self.send_to(0, args, Sent::Command(label())),
+            b"function" | b"script" => self.send(args, Sent::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
-            b"publish" if words.len() == 3 && self.takes(words[1]) => {
-                self.send(words, Sent::Command(label()))
-            }
+            b"publish" if args.len() == 3 && self.takes(args[1]) => self.send(args, Sent::Command(label())),
             // These change no data.
             b"ping" | b"replconf" | b"publish" | b"spublish" => Ok(()),
             _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
             _ if !self.has_database(self.database, key) => Ok(()),
             b"eval" | b"evalsha" if !self.takes(key) => Ok(()),
-            b"eval" | b"evalsha" => self.send_plain(self.database, words, Sent::Command(label())),
-            _ => self.send_to(self.database, words, Sent::Command(label())),
+            b"eval" | b"evalsha" => self.send_plain(self.database, args, Sent::Command(label())),
+            _ => self.send_to(self.database, args, Sent::Command(label())),
         }
     }
 
@@ -390,33 +387,33 @@ impl Import {
     }
 
     /// Sends a command for a database.
-    fn send_to(&mut self, database: u64, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+    fn send_to(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
         if !self.is_replaying {
-            return self.send_plain(database, words, about);
+            return self.send_plain(database, args, about);
         }
-        self.send(&[&[REPLAY, database.to_string().as_bytes()], words].concat(), about)
+        self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), about)
     }
 
     /// Does the same as an ordinary client.
-    fn send_plain(&mut self, database: u64, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+    fn send_plain(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
         if self.selected != database {
             if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
                 return self.note(about, Reply::Error(error));
             }
             self.selected = database;
         }
-        self.send(words, about)
+        self.send(args, about)
     }
 
-    fn send(&mut self, words: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+    fn send(&mut self, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
         while self.sent.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
             self.receive()?;
         }
         match &mut self.receiver {
-            Receiver::Server(pipe) => pipe.send(words)?,
-            Receiver::Scratch(scratch) => scratch.send(words),
+            Receiver::Server(pipe) => pipe.send(args)?,
+            Receiver::Scratch(scratch) => scratch.send(args),
         }
-        let size = words.iter().map(|word| word.len()).sum();
+        let size = args.iter().map(|arg| arg.len()).sum();
         self.sent.push_back((about, size));
         self.bytes += size;
         Ok(())

@@ -29,11 +29,11 @@ pub(crate) use source::Source;
 pub use source::connect;
 pub use summary::{LeftOut, Summary};
 
-/// Reads a line of `CLUSTER NODES`: id, address, roles, five more words, and the slots of a server that clients use.
+/// Reads a line of `CLUSTER NODES`: id, address, roles, five more arguments, and the slots of a server that clients use.
 pub fn with_slots(line: &str) -> Option<(String, Vec<RangeInclusive<u16>>)> {
-    let words: Vec<&str> = line.split(' ').collect();
-    let address = words.get(1)?.split('@').next()?.to_owned();
-    let slots = words.get(8..)?.iter().filter_map(|slots| {
+    let args: Vec<&str> = line.split(' ').collect();
+    let address = args.get(1)?.split('@').next()?.to_owned();
+    let slots = args.get(8..)?.iter().filter_map(|slots| {
         let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
         Some(first.parse().ok()?..=last.parse().ok()?)
     });

@@ -32,11 +32,11 @@ impl Pipe {
         Ok(Self { replies: Input::new(Socket(stream)), commands })
     }
 
-    pub(super) fn send(&mut self, words: &[&[u8]]) -> io::Result<()> {
-        write!(self.commands, "*{}\r\n", words.len())?;
-        for word in words {
-            write!(self.commands, "${}\r\n", word.len())?;
-            self.commands.write_all(word)?;
+    pub(super) fn send(&mut self, args: &[&[u8]]) -> io::Result<()> {
+        write!(self.commands, "*{}\r\n", args.len())?;
+        for arg in args {
+            write!(self.commands, "${}\r\n", arg.len())?;
+            self.commands.write_all(arg)?;
             self.commands.write_all(b"\r\n")?;
         }
         Ok(())

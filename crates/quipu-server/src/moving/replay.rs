@@ -38,15 +38,15 @@ pub(crate) fn replay(server: &mut Server, session: &mut Session, arguments: &[&[
     let (here, id) = (session.range, session.client.id);
     let database = std::str::from_utf8(arguments[0]).ok().and_then(|number| number.parse().ok());
     let result = match (arguments, database) {
-        ([word], _) if word.eq_ignore_ascii_case(b"begin") => {
+        ([arg], _) if arg.eq_ignore_ascii_case(b"begin") => {
             server.add_replayer(id);
             Ok(None)
         }
-        ([word], _) if word.eq_ignore_ascii_case(b"end") => end(server, session).map(Some),
-        ([_, words @ ..], Some(database)) if !words.is_empty() => {
+        ([arg], _) if arg.eq_ignore_ascii_case(b"end") => end(server, session).map(Some),
+        ([_, args @ ..], Some(database)) if !args.is_empty() => {
             server.add_replayer(id);
-            let parts = split_by_key(words);
-            let results = parts.iter().map(|words| route(server, session, database, words));
+            let parts = split_by_key(args);
+            let results = parts.iter().map(|args| route(server, session, database, args));
             first_error(results).map(|()| None)
         }
         _ => Err("ERR syntax error".to_owned()),
@@ -87,28 +87,28 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
 }
 
 /// Runs a command in the shard of its keys. The keys of other servers are skipped: each server replays its own.
-fn route(server: &mut Server, session: &mut Session, database: usize, words: &[&[u8]]) -> Result<(), String> {
-    let Some(all) = server.own_range() else { return run(server, session, database, words) };
-    let command = Known::find(words);
+fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
+    let Some(all) = server.own_range() else { return run(server, session, database, args) };
+    let command = Known::find(args);
     // The commands of newer servers begin with their key.
-    let keys = command.map_or_else(|| words.get(1).copied().into_iter().collect(), |known| known.keys(words));
+    let keys = command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys(args));
     let ranges: Vec<u16> = keys.iter().map(|key| all.of_slot(slot(key)).number).collect();
     let name = command.map_or("", Known::name);
-    let has_patterns = name == "sort" && words.iter().skip(2).any(|word| word.contains(&b'*'));
-    let mut run_in = |server: &mut Server, range, words: &[&[u8]]| {
+    let has_patterns = name == "sort" && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
+    let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
         if !server.holds(range) {
             return Ok(());
         }
         session.move_to(server, range);
-        run(server, session, database, words)
+        run(server, session, database, args)
     };
     let Some(&first) = ranges.first() else {
-        return first_error(server.held().into_iter().map(|range| run_in(server, range, words)));
+        return first_error(server.held().into_iter().map(|range| run_in(server, range, args)));
     };
     if !has_patterns && ranges.iter().all(|range| *range == first) {
-        return run_in(server, first, words);
+        return run_in(server, first, args);
     }
-    match (name, words) {
+    match (name, args) {
         ("rename" | "renamenx", [_, from, _]) => run_in(server, first, &[b"DEL", from])?,
         ("lmove", [_, from, _, end, _]) if end.eq_ignore_ascii_case(b"left") => {
             run_in(server, first, &[b"LPOP", from])?;
@@ -127,9 +127,9 @@ pub(super) fn destination(name: &str, keys: usize) -> usize {
 }
 
 /// Runs a command in the entered shard. It is not forwarded to a home, because Redis has made the decision.
-fn run(server: &mut Server, session: &mut Session, database: usize, words: &[&[u8]]) -> Result<(), String> {
+fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
     server.site.store.select(database)?;
-    let Translation { calls, lacks } = server.site.store.translate(words);
+    let Translation { calls, lacks } = server.site.store.translate(args);
     server.site.store.select_all();
     let result = first_error(calls.iter().map(|call| run_call(server, session, database, call)));
     session.note_write(server);
@@ -140,24 +140,24 @@ fn run(server: &mut Server, session: &mut Session, database: usize, words: &[&[u
 }
 
 fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<(), String> {
-    let words = call.words();
-    let command = Known::find(&words).filter(|known| known.takes(words.len())).and_then(Known::of_store);
+    let args = call.args();
+    let command = Known::find(&args).filter(|known| known.takes(args.len())).and_then(Known::of_store);
     if let Some(command) = command {
         let known = Known::Store(command);
-        if command.is_script() || known.has_reserved_key(&words) {
+        if command.is_script() || known.has_reserved_key(&args) {
             return Err("ERR a script or a reserved key cannot be replayed".to_owned());
         }
         if server.acl.is_on
-            && let Some(problem) = server.deny(&session.client, known, &words, Occasion::Sent)
+            && let Some(problem) = server.deny(&session.client, known, &args, Occasion::Sent)
         {
             return Err(problem);
         }
         if server.refusal(true, command.grows).is_some() && !server.has_new_room() {
-            server.refusal_of_call(command, &words).map_or(Ok(()), Err)?;
+            server.refusal_of_call(command, &args).map_or(Ok(()), Err)?;
         }
     }
     server.site.store.select(database)?;
-    let before = command.and_then(|command| server.before(command, &words));
+    let before = command.and_then(|command| server.before(command, &args));
     let result = server.site.store.replay_call(call);
     server.site.store.select_all();
     if let Some(before) = before {

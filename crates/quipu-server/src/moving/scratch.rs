@@ -31,9 +31,9 @@ impl Scratch {
         Self { store, database: 0, replies: VecDeque::new() }
     }
 
-    pub(super) fn send(&mut self, words: &[&[u8]]) {
+    pub(super) fn send(&mut self, args: &[&[u8]]) {
         let mut out = Replies::default();
-        if let Err(error) = self.execute(words, &mut out) {
+        if let Err(error) = self.execute(args, &mut out) {
             out.error(&error);
         }
         self.store.select_all();
@@ -43,12 +43,12 @@ impl Scratch {
         drop(self.store.take_remains());
     }
 
-    fn execute(&mut self, words: &[&[u8]], out: &mut Replies) -> Result<(), String> {
-        let database = |word| String::from_utf8_lossy(word).parse().unwrap_or(usize::MAX);
-        match (&words[0].to_ascii_lowercase()[..], &words[1..]) {
-            (b"quipu.replay", [number, words @ ..]) if !words.is_empty() => {
+    fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
+        let database = |arg| String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX);
+        match (&args[0].to_ascii_lowercase()[..], &args[1..]) {
+            (b"quipu.replay", [number, args @ ..]) if !args.is_empty() => {
                 self.store.select(database(number))?;
-                self.store.replay(words)?;
+                self.store.replay(args)?;
             }
             (b"select", [number]) => self.database = database(number),
             (b"function", arguments @ [_, ..]) => self.store.function(arguments, out),
@@ -58,7 +58,7 @@ impl Scratch {
             (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
             _ => {
                 self.store.select(self.database)?;
-                self.store.execute(words, out);
+                self.store.execute(args, out);
             }
         }
         Ok(())

@@ -32,9 +32,9 @@ impl Source {
         if self.password.is_empty() {
             return Ok(());
         }
-        let words = ["AUTH", &self.user, &self.password];
-        let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
-        request(output, &words).map_err(|error| error.to_string())?;
+        let args = ["AUTH", &self.user, &self.password];
+        let args: Vec<&str> = args.into_iter().filter(|arg| !arg.is_empty()).collect();
+        request(output, &args).map_err(|error| error.to_string())?;
         answer(input).map_err(|error| error.to_string())?.map(|_| ())
     }
 
@@ -81,11 +81,11 @@ pub fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     result
 }
 
-pub(super) fn request(output: &mut TcpStream, words: &[&str]) -> io::Result<()> {
-    let mut request = format!("*{}\r\n", words.len());
-    for word in words {
+pub(super) fn request(output: &mut TcpStream, args: &[&str]) -> io::Result<()> {
+    let mut request = format!("*{}\r\n", args.len());
+    for arg in args {
         // Writing to a string does not fail.
-        let _ = write!(request, "${}\r\n{word}\r\n", word.len());
+        let _ = write!(request, "${}\r\n{arg}\r\n", arg.len());
     }
     output.write_all(request.as_bytes())
 }

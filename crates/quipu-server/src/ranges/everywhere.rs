@@ -46,17 +46,17 @@ const CURSOR: u32 = 32;
 
 impl Session {
     /// Runs a command that concerns all shards. Returns false if it is none.
-    pub(crate) fn run_everywhere(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) -> bool {
+    pub(crate) fn run_everywhere(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) -> bool {
         let (name, here) = (command.name(), self.range);
         match name {
-            "scan" => self.scan(server, command, words),
-            "randomkey" => self.random_key(server, command, words),
+            "scan" => self.scan(server, command, args),
+            "randomkey" => self.random_key(server, command, args),
             _ if SINGLE.contains(&name) => self.out.error(
                 "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
             ),
             _ => {
                 let Some((_, join)) = COMMANDS.iter().find(|(known, _)| *known == name) else { return false };
-                if decides(name, words) && server.shards().any(|shard| !shard.decides_about_all()) {
+                if decides(name, args) && server.shards().any(|shard| !shard.decides_about_all()) {
                     self.out.error("ERR another site is the home of a range of keys: call the command there");
                     return true;
                 }
@@ -64,7 +64,7 @@ impl Session {
                 for range in server.held() {
                     self.move_to(server, range);
                     let begin = self.out.bytes.len();
-                    self.run(server, command, words);
+                    self.run(server, command, args);
                     replies.push(self.out.bytes.split_off(begin));
                 }
                 self.out.bytes.extend(joined(*join, replies));
@@ -75,8 +75,8 @@ impl Session {
     }
 
     /// Continues with the next shard when one has no more keys.
-    fn scan(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
-        let cursor = std::str::from_utf8(words[1]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
+    fn scan(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
+        let cursor = std::str::from_utf8(args[1]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
         let Some(cursor) = cursor else { return self.out.error("ERR invalid cursor") };
         let (wanted, place) = (cursor >> CURSOR, cursor & ((1 << CURSOR) - 1));
         let held = server.held();
@@ -90,7 +90,7 @@ impl Session {
         let place = if u64::from(range) == wanted { place } else { 0 };
         let place = place.to_string();
         let begin = self.out.bytes.len();
-        self.run(server, command, &[&[words[0], place.as_bytes()], &words[2..]].concat());
+        self.run(server, command, &[&[args[0], place.as_bytes()], &args[2..]].concat());
         let reply = self.out.bytes.split_off(begin);
         // The reply begins with the cursor: `*2`, its length, and its digits.
         let mut lines = reply.splitn(4, |byte| *byte == b'\n');
@@ -109,7 +109,7 @@ impl Session {
     }
 
     /// Chooses a shard by its number of keys, so that each key is as likely as the others.
-    fn random_key(&mut self, server: &mut Server, command: Known, words: &[&[u8]]) {
+    fn random_key(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
         let sizes: Vec<(u16, usize)> =
             server.shards().map(|shard| (shard.range, shard.site.store.keys_in(self.database).0)).collect();
         let mut place = fastrand::usize(..sizes.iter().map(|(_, keys)| keys).sum::<usize>().max(1));
@@ -121,14 +121,14 @@ impl Session {
         if let Some((range, _)) = chosen {
             self.move_to(server, *range);
         }
-        self.run(server, command, words);
+        self.run(server, command, args);
     }
 }
 
 /// Returns true for commands that the home of all keys runs.
-fn decides(name: &str, words: &[&[u8]]) -> bool {
-    // The list of homes has fewer words, and a move by force more.
-    name.starts_with("function|") || name == "quipu.home" && words.len() == 3
+fn decides(name: &str, args: &[&[u8]]) -> bool {
+    // The list of homes has fewer arguments, and a move by force more.
+    name.starts_with("function|") || name == "quipu.home" && args.len() == 3
 }
 
 /// Makes one reply of several.

@@ -242,9 +242,9 @@ async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
     Ok(String::from_utf8_lossy(line).into_owned())
 }
 
-fn command(out: &mut Writer, words: &[&[u8]]) {
-    out.array(words.len());
-    for word in words {
-        out.bulk(word);
+fn command(out: &mut Writer, args: &[&[u8]]) {
+    out.array(args.len());
+    for arg in args {
+        out.bulk(arg);
     }
 }

@@ -149,9 +149,9 @@ impl Cluster {
     fn call(&mut self, at: usize, line: &str) -> Reply {
         self.read(at);
         assert!(!self.hosts[at].site.is_clock_unverified());
-        let (words, mut replies): (Vec<_>, _) =
+        let (args, mut replies): (Vec<_>, _) =
             (line.split(' ').map(str::as_bytes).collect(), Replies::default());
-        self.hosts[at].site.store.execute(&words, &mut replies);
+        self.hosts[at].site.store.execute(&args, &mut replies);
         replies.take().remove(0)
     }
 

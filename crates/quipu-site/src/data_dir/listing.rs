@@ -65,9 +65,9 @@ impl Listing {
         }
         let mut listing = Self::default();
         for line in lines.take_while(|line| *line != "end") {
-            let (word, position) = line.split_once(' ')?;
+            let (arg, position) = line.split_once(' ')?;
             let position = position.parse().ok()?;
-            match word {
+            match arg {
                 "copy" => listing.copy = Some(position),
                 "log" => listing.logs.push(position),
                 "synced" => listing.synced = position,
@@ -85,8 +85,8 @@ impl Listing {
         let copy = self.copy.iter().map(|copy| ("copy", copy));
         let logs = self.logs.iter().map(|log| ("log", log));
         let lacks_copy = self.lacks_copy.then_some(("lacks-copy", &0));
-        for (word, position) in copy.chain(logs).chain([("synced", &self.synced)]).chain(lacks_copy) {
-            let _ = writeln!(text, "{word} {position}");
+        for (arg, position) in copy.chain(logs).chain([("synced", &self.synced)]).chain(lacks_copy) {
+            let _ = writeln!(text, "{arg} {position}");
         }
         replace(files, Self::NAME, (text + "end\n").as_bytes())
     }

@@ -46,9 +46,9 @@ fn a_cancelled_request_never_runs() {
             tokyo.step(Input::Received("paris".into(), message), &mut log_of_tokyo, now, &mut Vec::new());
         }
     };
-    let ask = |paris: &mut Site, log: &mut MemoryLog, words: &[&str]| {
-        let words = words.iter().map(|word| ByteBuf::from(word.as_bytes())).collect();
-        let task = Task { commands: vec![words], ..Task::default() };
+    let ask = |paris: &mut Site, log: &mut MemoryLog, args: &[&str]| {
+        let args = args.iter().map(|arg| ByteBuf::from(arg.as_bytes())).collect();
+        let task = Task { commands: vec![args], ..Task::default() };
         let number = paris.ask(task, now).unwrap();
         (number, sent(paris, "tokyo", log, now))
     };
@@ -80,8 +80,8 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     tokyo.store.set_home(b"", "tokyo", true);
     receive(&mut paris, "tokyo", &mut log, &sent(&mut tokyo, "paris", &mut log_of_tokyo, now));
     paris.store.execute(&[b"INCR", b"n"], &mut Replies::default());
-    let words = ["INCR", "n"].map(|word| ByteBuf::from(word.as_bytes()));
-    let task = Task { commands: vec![words.into()], ..Task::default() };
+    let args = ["INCR", "n"].map(|arg| ByteBuf::from(arg.as_bytes()));
+    let task = Task { commands: vec![args.into()], ..Task::default() };
     for number in 1..3 {
         assert_eq!(paris.ask(task.clone(), now), Ok(number));
         paris.send_requests("tokyo".into(), now, &mut Vec::new());
@@ -116,8 +116,8 @@ fn a_request_does_not_run_here_after_one_that_has_moved_the_home() {
     paris.store.execute(&member, &mut Replies::default());
     paris.store.set_home(b"", "tokyo", true);
     for line in ["QUIPU.HOME * tokyo FORCE", "SETNX two 2"] {
-        let words = line.split(' ').map(|word| ByteBuf::from(word.as_bytes())).collect();
-        paris.ask(Task { commands: vec![words], ..Task::default() }, now).unwrap();
+        let args = line.split(' ').map(|arg| ByteBuf::from(arg.as_bytes())).collect();
+        paris.ask(Task { commands: vec![args], ..Task::default() }, now).unwrap();
     }
     paris.store.set_home(b"", "paris", true);
     let mut out = Vec::new();

@@ -26,8 +26,8 @@ impl World {
             return;
         }
         let Place::Home { key, .. } = place else { unreachable!("there is one home") };
-        let words = |line: &String| line.split(' ').map(ByteBuf::from).collect();
-        let commands = lines.iter().map(words).collect();
+        let args = |line: &String| line.split(' ').map(ByteBuf::from).collect();
+        let commands = lines.iter().map(args).collect();
         let task = Task { key: ByteBuf::from(key), commands, watched: Some(Vec::new()), ..Task::default() };
         self.send_task(at, &lines[0], task);
     }

@@ -18,7 +18,7 @@ const SKEW: i64 = 2_000;
 /// Time by which a lock can end too early, because the clock of a home catches up, in milliseconds.
 const DRIFT: u64 = 5;
 
-/// Takes a lock, as some libraries do. Words end with spaces, so the script has none.
+/// Takes a lock, as some libraries do. Arguments end with spaces, so the script has none.
 const LOCK: &str =
     "if\tredis.call('EXISTS',KEYS[1])==0\tthen\treturn\tredis.call('SET',KEYS[1],ARGV[1],'PX',ARGV[2])\tend";
 
@@ -228,29 +228,29 @@ impl World {
     /// Executes a command where it has to run. If it is a transaction, the key `watched` must not have changed there.
     fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let (now, since) = (self.clocks(at), self.now);
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let command = Command::find(words[0]).expect("the command exists");
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let command = Command::find(args[0]).expect("the command exists");
         let shown = self.listed(at, &source_of(line));
         let call = Call { line: line.to_owned(), since, shown, has_left: false };
         let site = self.site(at);
         site.store.set_time(now.wall);
         let place = match watched {
             Some(key) => site.place_of(key.as_bytes(), true, true),
-            None => site.place(command, &words[1..], false),
+            None => site.place(command, &args[1..], false),
         };
-        if command.waits(&words[1..]) {
-            return self.wait(at, call, words.iter().map(|word| ByteBuf::from(word.to_vec())).collect());
+        if command.waits(&args[1..]) {
+            return self.wait(at, call, args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect());
         }
         if site.is_here(&place) {
             let reply = self.call(at, line);
             return self.finish_call(at, &call, &reply);
         }
         let Place::Home { key, .. } = place else { unreachable!("there is one home") };
-        let words: Vec<_> = words.iter().map(|word| ByteBuf::from(word.to_vec())).collect();
+        let args: Vec<_> = args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect();
         // Zeros make the home compare versions, as for a large key.
         let mut digest = |key: &str| if since % 2 == 0 { [0; 20] } else { site.watch_digest(key.as_bytes()) };
         let watched = watched.map(|key| vec![(ByteBuf::from(key), digest(key))]);
-        let task = Task { key: ByteBuf::from(key), commands: vec![words], watched, ..Task::default() };
+        let task = Task { key: ByteBuf::from(key), commands: vec![args], watched, ..Task::default() };
         self.ask_home(at, call, task);
     }
 
@@ -271,10 +271,10 @@ impl World {
     }
 
     /// Executes a command that waits for an element.
-    fn wait(&mut self, at: usize, call: Call, words: Vec<ByteBuf>) {
+    fn wait(&mut self, at: usize, call: Call, args: Vec<ByteBuf>) {
         let now = self.clocks(at);
-        let key = if call.line.starts_with('X') { b"xs" } else { &words[1][..] };
-        let task = Task { key: ByteBuf::from(key), commands: vec![words], ..Task::default() };
+        let key = if call.line.starts_with('X') { b"xs" } else { &args[1][..] };
+        let task = Task { key: ByteBuf::from(key), commands: vec![args], ..Task::default() };
         match self.site(at).wait(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
@@ -349,8 +349,8 @@ impl World {
 
     fn finish_call(&mut self, at: usize, call: &Call, reply: &Reply) {
         self.tell(|| format!("s{at}: {} -> {reply:?}", call.line));
-        let words: Vec<&str> = call.line.split(' ').collect();
-        match (words[0], reply) {
+        let args: Vec<&str> = call.line.split(' ').collect();
+        match (args[0], reply) {
             ("SPOP" | "GETDEL" | "LPOP", Reply::Bulk(element)) => {
                 self.take(&String::from_utf8_lossy(element));
             }
@@ -371,14 +371,14 @@ impl World {
                     self.problem.get_or_insert(format!("nothing was popped, but s{at} shows {missed}"));
                 }
             }
-            ("SET", Reply::Status(_) | Reply::Array(_)) if words[1] == "xn" => {
-                self.take(&format!("n{}", words[2]));
+            ("SET", Reply::Status(_) | Reply::Array(_)) if args[1] == "xn" => {
+                self.take(&format!("n{}", args[2]));
             }
-            ("SET" | "EVAL", Reply::Status(_)) if words.contains(&"xl") => {
-                let at_client = if words[0] == "SET" { 2 } else { 4 };
-                let millis = words.iter().skip(at_client + 1).find_map(|word| word.parse::<u64>().ok());
+            ("SET" | "EVAL", Reply::Status(_)) if args.contains(&"xl") => {
+                let at_client = if args[0] == "SET" { 2 } else { 4 };
+                let millis = args.iter().skip(at_client + 1).find_map(|arg| arg.parse::<u64>().ok());
                 let until = call.since + millis.expect("a time");
-                let client = words[at_client].parse().expect("a number");
+                let client = args[at_client].parse().expect("a number");
                 let other = self.handed.holders.iter().find(|(_, (_, until))| *until > self.now + DRIFT);
                 if let Some((other, _)) = other.filter(|_| until > self.now + DRIFT) {
                     self.problem.get_or_insert(format!("{other} and {client} hold the lock"));

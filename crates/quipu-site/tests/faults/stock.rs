@@ -86,9 +86,9 @@ impl World {
     }
 
     fn buy(&mut self, at: usize, key: usize, count: i64) {
-        let words =
-            ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()].map(|word| ByteBuf::from(word.as_bytes()));
-        let task = Task { key: ByteBuf::from(KEYS[key]), commands: vec![words.into()], ..Task::default() };
+        let args =
+            ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()].map(|arg| ByteBuf::from(arg.as_bytes()));
+        let task = Task { key: ByteBuf::from(KEYS[key]), commands: vec![args.into()], ..Task::default() };
         let (now, buyer) = (self.clocks(at), Buyer { key, count, least: self.trade.left(key), added: 0 });
         let result = self.site(at).wait(task, now);
         match result {

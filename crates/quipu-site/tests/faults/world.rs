@@ -480,9 +480,9 @@ impl World {
     }
 
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        self.site(at).store.execute(&words, &mut replies);
+        self.site(at).store.execute(&args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 }

@@ -215,8 +215,8 @@ struct Field {
 
 impl Field {
     /// Parses an operation without its name.
-    fn parse(name: &[u8], words: &[&[u8]], overflow: Overflow) -> Result<Self> {
-        let (is_signed, width) = match words[0].split_first() {
+    fn parse(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<Self> {
+        let (is_signed, width) = match args[0].split_first() {
             Some((b'i', width)) => (true, integer(width).ok().filter(|width| (1..=64).contains(width))),
             Some((b'u', width)) => (false, integer(width).ok().filter(|width| (1..=63).contains(width))),
             _ => (false, None),
@@ -224,12 +224,12 @@ impl Field {
         let width = width.ok_or(Failure::new(
             "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
         ))?;
-        let (text, factor) = words[1].strip_prefix(b"#").map_or((words[1], 1), |text| (text, width));
+        let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
         let from = integer(text).ok().and_then(|at| usize::try_from(at.checked_mul(factor)?).ok());
         let from = from
             .filter(|from| from / 8 < LONGEST)
             .ok_or(Failure::new("ERR bit offset is not an integer or out of range"))?;
-        let action = match words.get(2) {
+        let action = match args.get(2) {
             None => Action::Get,
             Some(value) if is(name, "set") => Action::Set(integer(value)?),
             Some(value) => Action::Add(integer(value)?),
@@ -281,9 +281,9 @@ impl Field {
     }
 }
 
-fn fields(mut words: &[&[u8]]) -> Result<Vec<Field>> {
+fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
     let (mut fields, mut overflow) = (Vec::new(), Overflow::Wrap);
-    while let Some((name, rest)) = words.split_first() {
+    while let Some((name, rest)) = args.split_first() {
         let used = match rest {
             [_, _, ..] if is(name, "get") => 2,
             [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
@@ -294,13 +294,13 @@ fn fields(mut words: &[&[u8]]) -> Result<Vec<Field>> {
                     () if is(kind, "fail") => Overflow::Fail,
                     () => return Err(Failure::new("ERR Invalid OVERFLOW type specified")),
                 };
-                words = &rest[1..];
+                args = &rest[1..];
                 continue;
             }
             _ => return Err(Failure::SYNTAX),
         };
         fields.push(Field::parse(name, &rest[..used], overflow)?);
-        words = &rest[used..];
+        args = &rest[used..];
     }
     Ok(fields)
 }

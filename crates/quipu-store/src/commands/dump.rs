@@ -290,9 +290,9 @@ mod tests {
         say(&mut store, "SET a new");
         say(&mut store, "SADD b old");
         let payload = payload(&mut store, "a");
-        let mut restore = |words: &[&[u8]]| {
-            let begin: [&[u8]; 4] = [b"RESTORE", b"b", words[0], &payload];
-            let reply = call(&mut store, &[&begin, &words[1..]].concat());
+        let mut restore = |args: &[&[u8]]| {
+            let begin: [&[u8]; 4] = [b"RESTORE", b"b", args[0], &payload];
+            let reply = call(&mut store, &[&begin, &args[1..]].concat());
             (reply, say(&mut store, "GET b"), say(&mut store, "PTTL b"))
         };
         let (busy, ..) = restore(&[b"0"]);

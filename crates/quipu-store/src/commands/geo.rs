@@ -31,7 +31,7 @@ fn write_place(Place(parts): Place, out: &mut dyn Output) {
 }
 
 pub(super) fn geoadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let is_option = |word: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(word, option));
+    let is_option = |arg: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(arg, option));
     let options = arguments[1..].iter().take_while(is_option).count();
     let (options, places) = arguments.split_at(1 + options);
     let (places, rest) = places.as_chunks::<3>();
@@ -43,9 +43,9 @@ pub(super) fn geoadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
         parse_place(longitude, latitude).map(|place| place.score().to_string())
     });
     let scores = scores.collect::<Result<Vec<String>>>()?;
-    let mut words = options.to_vec();
-    words.extend(scores.iter().zip(places).flat_map(|(score, [.., member])| [score.as_bytes(), member]));
-    zadd(store, &words, out)
+    let mut args = options.to_vec();
+    args.extend(scores.iter().zip(places).flat_map(|(score, [.., member])| [score.as_bytes(), member]));
+    zadd(store, &args, out)
 }
 
 fn place_of(set: Option<&Scores>, member: &[u8]) -> Option<Place> {
@@ -77,9 +77,9 @@ pub(super) fn geohash(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 }
 
 /// Returns a unit of length in metres.
-fn unit(word: &[u8]) -> Result<f64> {
+fn unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
-    let found = units.into_iter().find(|(name, _)| is(word, name));
+    let found = units.into_iter().find(|(name, _)| is(arg, name));
     found.map(|(_, unit)| unit).ok_or(Failure::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
 }
 
@@ -93,7 +93,7 @@ fn write_distance(distance: f64, out: &mut dyn Output) {
 pub(super) fn geodist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let unit = match &arguments[3..] {
         [] => 1.0,
-        [word] => unit(word)?,
+        [arg] => unit(arg)?,
         _ => return Err(Failure::SYNTAX),
     };
     let set = store.scores(arguments[0])?;
@@ -156,7 +156,7 @@ impl<'a, 'b> Search<'a, 'b> {
         };
         let mut search = Self { set: store.scores(arguments[0])?, target, ..Self::default() };
         let is_search = matches!(form, Form::Search | Form::SearchStore);
-        let mut words = match form {
+        let mut args = match form {
             Form::Radius => {
                 search.parse_area(b"fromlonlat", &arguments[1..])?;
                 search.parse_area(b"byradius", &arguments[3..])?;
@@ -171,7 +171,7 @@ impl<'a, 'b> Search<'a, 'b> {
             }
             Form::Search | Form::SearchStore => &arguments[1..],
         };
-        while let Some((option, rest)) = words.split_first() {
+        while let Some((option, rest)) = args.split_first() {
             let mut used = if is_search { search.parse_area(option, rest)? } else { 0 };
             let stores_distance = is(option, "storedist");
             if form == Form::SearchStore && stores_distance {
@@ -182,13 +182,13 @@ impl<'a, 'b> Search<'a, 'b> {
             } else if used == 0 {
                 used = search.parse_option(option, rest)?;
             }
-            words = &rest[used..];
+            args = &rest[used..];
         }
         search.check(is_search.then_some(if target.is_some() { "GEOSEARCHSTORE" } else { "GEOSEARCH" }))?;
         Ok(search)
     }
 
-    /// Parses the words after an option that sets the centre or the shape. Returns their number, or 0 for another option.
+    /// Parses the arguments after an option that sets the centre or the shape. Returns their number, or 0 for another option.
     fn parse_area(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
         let length = |text: &[u8], name: &str| {
             float(text).ok_or_else(|| Failure::from(format!("ERR need numeric {name}")))
@@ -206,21 +206,21 @@ impl<'a, 'b> Search<'a, 'b> {
                 self.centre = Some(parse_place(longitude, latitude)?);
                 2
             }
-            ([radius, word, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
+            ([radius, arg, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
                 let radius = length(radius, "radius")?;
                 if radius < 0.0 {
                     return Err(Failure::new("ERR radius cannot be negative"));
                 }
-                self.unit = unit(word)?;
+                self.unit = unit(arg)?;
                 self.shape = Some(Shape::Circle { radius: radius * self.unit });
                 2
             }
-            ([width, height, word, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
+            ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
                 let (width, height) = (length(width, "width")?, length(height, "height")?);
                 if width < 0.0 || height < 0.0 {
                     return Err(Failure::new("ERR height or width cannot be negative"));
                 }
-                self.unit = unit(word)?;
+                self.unit = unit(arg)?;
                 self.shape = Some(Shape::Box { width: width * self.unit, height: height * self.unit });
                 3
             }
@@ -228,7 +228,7 @@ impl<'a, 'b> Search<'a, 'b> {
         })
     }
 
-    /// Parses an option of the result. Returns the number of words after it.
+    /// Parses an option of the result. Returns the number of arguments after it.
     fn parse_option(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
         match () {
             () if is(option, "withdist") => self.with_distance = true,
@@ -321,10 +321,10 @@ impl<'a, 'b> Search<'a, 'b> {
 
 /// Returns the position of the key after the last `STORE` or `STOREDIST` of `GEORADIUS` and its relative.
 pub(super) fn target(arguments: &[&[u8]]) -> Option<usize> {
-    let mut words = arguments.iter().enumerate().skip(4);
+    let mut args = arguments.iter().enumerate().skip(4);
     let mut target = None;
-    while let Some((at, word)) = words.next() {
-        if (is(word, "store") || is(word, "storedist")) && words.next().is_some() {
+    while let Some((at, arg)) = args.next() {
+        if (is(arg, "store") || is(arg, "storedist")) && args.next().is_some() {
             target = Some(at + 1);
         }
     }

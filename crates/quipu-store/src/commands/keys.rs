@@ -241,7 +241,7 @@ pub(super) fn memory(
     }
     let (key, samples) = match arguments {
         [_, key] => (key, ENTRIES),
-        [_, key, word, count] if is(word, "samples") => match usize::try_from(integer(count)?) {
+        [_, key, arg, count] if is(arg, "samples") => match usize::try_from(integer(count)?) {
             Ok(0) => (key, usize::MAX),
             Ok(samples) => (key, samples.max(ENTRIES)),
             Err(_) => return Err(Failure::SYNTAX),

@@ -75,9 +75,9 @@ fn index_of(number: i64) -> usize {
 }
 
 /// Parses the name of an end. Returns true for the head.
-pub(super) fn is_head(word: &[u8]) -> Result<bool> {
-    let is_head = is(word, "left");
-    if is_head || is(word, "right") { Ok(is_head) } else { Err(Failure::SYNTAX) }
+pub(super) fn is_head(arg: &[u8]) -> Result<bool> {
+    let is_head = is(arg, "left");
+    if is_head || is(arg, "right") { Ok(is_head) } else { Err(Failure::SYNTAX) }
 }
 
 /// `LPUSH`, `RPUSH` and their relatives that need an existing list.
@@ -280,7 +280,7 @@ pub(super) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let is_head = is_head(end)?;
     let count = match rest {
         [] => 1,
-        [word, count] if is(word, "count") => {
+        [arg, count] if is(arg, "count") => {
             more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?
         }
         _ => return Err(Failure::SYNTAX),

@@ -149,24 +149,24 @@ pub static COMMANDS: &[Command] = &[
     read("bitpos", -3, ONE, bits::bitpos),
     write("blmove", 6, TWO, blocking::blmove).event('l', "lpush").home().pauses(),
     write("blmpop", -5, NO_KEYS, blocking::blmpop).frees().event('l', "lpop").home().pauses(),
-    write("blpop", -3, MOST, |store, words, out| blocking::pop(store, words, true, out))
+    write("blpop", -3, MOST, |store, args, out| blocking::pop(store, args, true, out))
         .frees()
         .event('l', "lpop")
         .home()
         .pauses(),
-    write("brpop", -3, MOST, |store, words, out| blocking::pop(store, words, false, out))
+    write("brpop", -3, MOST, |store, args, out| blocking::pop(store, args, false, out))
         .frees()
         .event('l', "rpop")
         .home()
         .pauses(),
     write("brpoplpush", 4, TWO, blocking::brpoplpush).event('l', "lpush").home().pauses(),
     write("bzmpop", -5, NO_KEYS, blocking::bzmpop).frees().event('z', "zpopmin").home().pauses(),
-    write("bzpopmax", -3, MOST, |store, words, out| blocking::zpop(store, words, true, out))
+    write("bzpopmax", -3, MOST, |store, args, out| blocking::zpop(store, args, true, out))
         .frees()
         .event('z', "zpopmax")
         .home()
         .pauses(),
-    write("bzpopmin", -3, MOST, |store, words, out| blocking::zpop(store, words, false, out))
+    write("bzpopmin", -3, MOST, |store, args, out| blocking::zpop(store, args, false, out))
         .frees()
         .event('z', "zpopmin")
         .home()
@@ -193,14 +193,14 @@ pub static COMMANDS: &[Command] = &[
     read("geodist", -4, ONE, geo::geodist),
     read("geohash", -2, ONE, geo::geohash),
     read("geopos", -2, ONE, geo::geopos),
-    write("georadius", -6, ONE, |store, words, out| search(store, words, Radius, out))
+    write("georadius", -6, ONE, |store, args, out| search(store, args, Radius, out))
         .event('z', "georadiusstore"),
-    read("georadius_ro", -6, ONE, |store, words, out| search_only(store, words, Radius, out)),
-    write("georadiusbymember", -5, ONE, |store, words, out| search(store, words, RadiusByMember, out))
+    read("georadius_ro", -6, ONE, |store, args, out| search_only(store, args, Radius, out)),
+    write("georadiusbymember", -5, ONE, |store, args, out| search(store, args, RadiusByMember, out))
         .event('z', "georadiusstore"),
-    read("georadiusbymember_ro", -5, ONE, |store, words, out| search_only(store, words, RadiusByMember, out)),
-    read("geosearch", -7, ONE, |store, words, out| search_only(store, words, Search, out)),
-    write("geosearchstore", -8, TWO, |store, words, out| search(store, words, SearchStore, out))
+    read("georadiusbymember_ro", -5, ONE, |store, args, out| search_only(store, args, RadiusByMember, out)),
+    read("geosearch", -7, ONE, |store, args, out| search_only(store, args, Search, out)),
+    write("geosearchstore", -8, TWO, |store, args, out| search(store, args, SearchStore, out))
         .event('z', "geosearchstore"),
     read("get", 2, ONE, strings::get).quick(),
     read("getbit", 3, ONE, bits::getbit).quick(),
@@ -234,15 +234,15 @@ pub static COMMANDS: &[Command] = &[
     read("llen", 2, ONE, lists::llen).quick(),
     write("lmove", 5, TWO, lists::lmove).event('l', "lpush").home(),
     write("lmpop", -4, NO_KEYS, lists::lmpop).frees().event('l', "lpop").home(),
-    write("lpop", -2, ONE, |store, words, out| lists::pop(store, words, true, out))
+    write("lpop", -2, ONE, |store, args, out| lists::pop(store, args, true, out))
         .frees()
         .event('l', "lpop")
         .home(),
     read("lpos", -3, ONE, lists::lpos),
-    write("lpush", -3, ONE, |store, words, out| lists::push(store, words, true, false, out))
+    write("lpush", -3, ONE, |store, args, out| lists::push(store, args, true, false, out))
         .quick()
         .event('l', "lpush"),
-    write("lpushx", -3, ONE, |store, words, out| lists::push(store, words, true, true, out))
+    write("lpushx", -3, ONE, |store, args, out| lists::push(store, args, true, true, out))
         .quick()
         .event('l', "lpush"),
     read("lrange", 4, ONE, lists::lrange),
@@ -275,15 +275,15 @@ pub static COMMANDS: &[Command] = &[
     write("rename", 3, TWO, keys::rename).frees().event('g', "rename_to").home(),
     write("renamenx", 3, TWO, keys::renamenx).frees().event('g', "rename_to").home(),
     write("restore", -4, ONE, dump::restore).event('g', "restore"),
-    write("rpop", -2, ONE, |store, words, out| lists::pop(store, words, false, out))
+    write("rpop", -2, ONE, |store, args, out| lists::pop(store, args, false, out))
         .frees()
         .event('l', "rpop")
         .home(),
     write("rpoplpush", 3, TWO, lists::rpoplpush).event('l', "lpush").home(),
-    write("rpush", -3, ONE, |store, words, out| lists::push(store, words, false, false, out))
+    write("rpush", -3, ONE, |store, args, out| lists::push(store, args, false, false, out))
         .quick()
         .event('l', "rpush"),
-    write("rpushx", -3, ONE, |store, words, out| lists::push(store, words, false, true, out))
+    write("rpushx", -3, ONE, |store, args, out| lists::push(store, args, false, true, out))
         .quick()
         .event('l', "rpush"),
     write("sadd", -3, ONE, sets::sadd).event('s', "sadd"),
@@ -327,52 +327,52 @@ pub static COMMANDS: &[Command] = &[
     read("xinfo", -2, (2, 2, 1), streams::info::xinfo),
     read("xlen", 2, ONE, streams::xlen).quick(),
     read("xpending", -3, ONE, streams::groups::xpending),
-    read("xrange", -4, ONE, |store, words, out| streams::xrange(store, words, false, out)),
+    read("xrange", -4, ONE, |store, args, out| streams::xrange(store, args, false, out)),
     read("xread", -4, NO_KEYS, streams::reading::xread).pauses(),
     write("xreadgroup", -7, NO_KEYS, streams::groups::xreadgroup).frees().event('-', "").home().pauses(),
-    read("xrevrange", -4, ONE, |store, words, out| streams::xrange(store, words, true, out)),
+    read("xrevrange", -4, ONE, |store, args, out| streams::xrange(store, args, true, out)),
     write("xsetid", -3, ONE, streams::xsetid).quick().event('t', "xsetid"),
     write("xtrim", -4, ONE, streams::xtrim).frees().event('t', "xtrim"),
     write("zadd", -4, ONE, scores::zadd).event('z', "zadd"),
     read("zcard", 2, ONE, scores::zcard).quick(),
-    read("zcount", 4, ONE, |store, words, out| count_range(store, words, By::Score, out)).quick(),
-    read("zdiff", -3, NO_KEYS, |store, words, out| answer(store, "zdiff", words, Difference, out)),
-    write("zdiffstore", -4, ONE, |store, words, out| keep(store, "zdiffstore", words, Difference, out))
+    read("zcount", 4, ONE, |store, args, out| count_range(store, args, By::Score, out)).quick(),
+    read("zdiff", -3, NO_KEYS, |store, args, out| answer(store, "zdiff", args, Difference, out)),
+    write("zdiffstore", -4, ONE, |store, args, out| keep(store, "zdiffstore", args, Difference, out))
         .event('z', "zdiffstore"),
     write("zincrby", 4, ONE, scores::zincrby).quick().event('z', "zincr"),
-    read("zinter", -3, NO_KEYS, |store, words, out| answer(store, "zinter", words, Intersection, out)),
+    read("zinter", -3, NO_KEYS, |store, args, out| answer(store, "zinter", args, Intersection, out)),
     read("zintercard", -3, NO_KEYS, unions::zintercard),
-    write("zinterstore", -4, ONE, |store, words, out| keep(store, "zinterstore", words, Intersection, out))
+    write("zinterstore", -4, ONE, |store, args, out| keep(store, "zinterstore", args, Intersection, out))
         .event('z', "zinterstore"),
-    read("zlexcount", 4, ONE, |store, words, out| count_range(store, words, By::Name, out)).quick(),
+    read("zlexcount", 4, ONE, |store, args, out| count_range(store, args, By::Name, out)).quick(),
     write("zmpop", -4, NO_KEYS, scores::zmpop).frees().event('z', "zpopmin").home(),
     read("zmscore", -3, ONE, scores::zmscore),
     write("zpopmax", -2, ONE, scores::zpopmax).frees().event('z', "zpopmax").home(),
     write("zpopmin", -2, ONE, scores::zpopmin).frees().event('z', "zpopmin").home(),
     read("zrandmember", -2, ONE, scores::zrandmember),
-    read("zrange", -4, ONE, |store, words, out| range(store, words, None, out)),
-    read("zrangebylex", -4, ONE, |store, words, out| range(store, words, Some((By::Name, false)), out)),
-    read("zrangebyscore", -4, ONE, |store, words, out| range(store, words, Some((By::Score, false)), out)),
+    read("zrange", -4, ONE, |store, args, out| range(store, args, None, out)),
+    read("zrangebylex", -4, ONE, |store, args, out| range(store, args, Some((By::Name, false)), out)),
+    read("zrangebyscore", -4, ONE, |store, args, out| range(store, args, Some((By::Score, false)), out)),
     write("zrangestore", -5, TWO, ranges::zrangestore).event('z', "zrangestore"),
     read("zrank", 3, ONE, scores::zrank).quick(),
     write("zrem", -3, ONE, scores::zrem).frees().event('z', "zrem"),
-    write("zremrangebylex", 4, ONE, |store, words, out| remove_range(store, words, By::Name, out))
+    write("zremrangebylex", 4, ONE, |store, args, out| remove_range(store, args, By::Name, out))
         .frees()
         .event('z', "zremrangebylex"),
-    write("zremrangebyrank", 4, ONE, |store, words, out| remove_range(store, words, By::Rank, out))
+    write("zremrangebyrank", 4, ONE, |store, args, out| remove_range(store, args, By::Rank, out))
         .frees()
         .event('z', "zremrangebyrank"),
-    write("zremrangebyscore", 4, ONE, |store, words, out| remove_range(store, words, By::Score, out))
+    write("zremrangebyscore", 4, ONE, |store, args, out| remove_range(store, args, By::Score, out))
         .frees()
         .event('z', "zremrangebyscore"),
-    read("zrevrange", -4, ONE, |store, words, out| range(store, words, Some((By::Rank, true)), out)),
-    read("zrevrangebylex", -4, ONE, |store, words, out| range(store, words, Some((By::Name, true)), out)),
-    read("zrevrangebyscore", -4, ONE, |store, words, out| range(store, words, Some((By::Score, true)), out)),
+    read("zrevrange", -4, ONE, |store, args, out| range(store, args, Some((By::Rank, true)), out)),
+    read("zrevrangebylex", -4, ONE, |store, args, out| range(store, args, Some((By::Name, true)), out)),
+    read("zrevrangebyscore", -4, ONE, |store, args, out| range(store, args, Some((By::Score, true)), out)),
     read("zrevrank", 3, ONE, scores::zrevrank).quick(),
     read("zscan", -3, ONE, scores::zscan),
     read("zscore", 3, ONE, scores::zscore).quick(),
-    read("zunion", -3, NO_KEYS, |store, words, out| answer(store, "zunion", words, Union, out)),
-    write("zunionstore", -4, ONE, |store, words, out| keep(store, "zunionstore", words, Union, out))
+    read("zunion", -3, NO_KEYS, |store, args, out| answer(store, "zunion", args, Union, out)),
+    write("zunionstore", -4, ONE, |store, args, out| keep(store, "zunionstore", args, Union, out))
         .event('z', "zunionstore"),
 ];
 
@@ -388,26 +388,26 @@ impl Command {
         self.home.is_some()
     }
 
-    /// Returns true if the command can be called with this many words, including the name.
+    /// Returns true if the command can be called with this many arguments, including the name.
     #[inline]
-    pub fn takes(&self, words: usize) -> bool {
-        takes(self.arity, words)
+    pub fn takes(&self, args: usize) -> bool {
+        takes(self.arity, args)
     }
 }
 
-/// Returns true if a command with this [arity](Command::arity) can be called with this many words.
+/// Returns true if a command with this [arity](Command::arity) can be called with this many arguments.
 #[inline]
-pub fn takes(arity: i32, words: usize) -> bool {
+pub fn takes(arity: i32, args: usize) -> bool {
     let least = arity.unsigned_abs() as usize;
-    if arity < 0 { words >= least } else { words == least }
+    if arity < 0 { args >= least } else { args == least }
 }
 
 impl Store {
-    /// Executes one command and writes the reply. `words[0]` is the command's name.
+    /// Executes one command and writes the reply. `args[0]` is the command's name.
     ///
     /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
-    pub fn execute(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        let Some((name, arguments)) = words.split_first() else { return };
+    pub fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
+        let Some((name, arguments)) = args.split_first() else { return };
         match Command::find(name) {
             None => out.error(&Failure::unknown_command(name, arguments).to_string()),
             Some(command) => self.run(command, arguments, out),
@@ -471,9 +471,9 @@ fn integer(text: &[u8]) -> Result<i64, Failure> {
     crate::number::parse_integer(text).ok_or(Failure::NOT_INTEGER)
 }
 
-/// Returns true if the argument is this word. Case is ignored.
-pub(crate) const fn is(argument: &[u8], word: &str) -> bool {
-    argument.eq_ignore_ascii_case(word.as_bytes())
+/// Returns true if the argument is this argument. Case is ignored.
+pub(crate) const fn is(argument: &[u8], arg: &str) -> bool {
+    argument.eq_ignore_ascii_case(arg.as_bytes())
 }
 
 fn ok_or_null(value: Option<&[u8]>, out: &mut dyn Output) {

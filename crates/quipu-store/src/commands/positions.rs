@@ -31,7 +31,7 @@ impl Command {
     /// Returns the positions of the keys among the arguments, which begin after the name.
     pub fn keys_in(&self, arguments: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
         let (first, last, step) = self.keys;
-        // The last word is the last argument.
+        // The last argument is the last argument.
         let end = match usize::try_from(last) {
             Ok(last) => last.min(arguments.len()),
             Err(_) => (arguments.len() + 1).saturating_sub(last.unsigned_abs() as usize),

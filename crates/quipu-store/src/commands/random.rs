@@ -42,12 +42,12 @@ pub(super) struct Random {
 }
 
 impl Random {
-    /// Parses the options. `word` is the one that requests values.
-    pub(super) fn parse(options: Arguments<'_>, word: &str) -> Result<Self, Failure> {
+    /// Parses the options. `arg` is the one that requests values.
+    pub(super) fn parse(options: Arguments<'_>, arg: &str) -> Result<Self, Failure> {
         let count = options.first().map(|count| random_count(count)).transpose()?;
         let with_values = match options {
             [] | [_] => false,
-            [_, option] if is(option, word) => true,
+            [_, option] if is(option, arg) => true,
             _ => return Err(Failure::SYNTAX),
         };
         if with_values && count.is_some_and(|count| count > i64::MAX / 2) {

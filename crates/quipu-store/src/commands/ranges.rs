@@ -121,10 +121,10 @@ struct Query<'a> {
 
 impl<'a> Query<'a> {
     /// Parses the ends and the options. `form` is what the name of the command says: the order, and whether it is reversed.
-    fn parse(words: &[&'a [u8]], form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
+    fn parse(args: &[&'a [u8]], form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
         let (mut limit, mut with_scores) = ((0, -1), false);
-        let mut options = &words[2..];
+        let mut options = &args[2..];
         while let Some((option, mut rest)) = options.split_first() {
             match () {
                 () if is(option, "withscores") && !is_stored => with_scores = true,
@@ -148,7 +148,7 @@ impl<'a> Query<'a> {
             return Err(Failure::new("ERR syntax error, WITHSCORES not supported in combination with BYLEX"));
         }
         let (from, until) =
-            if is_reversed && by != By::Rank { (words[1], words[0]) } else { (words[0], words[1]) };
+            if is_reversed && by != By::Rank { (args[1], args[0]) } else { (args[0], args[1]) };
         Ok(Self { ends: Ends::parse(by, from, until)?, is_reversed, limit, with_scores })
     }
 

@@ -35,7 +35,7 @@ const SKEW: u64 = 1000;
 const POSITIONAL: [&str; 9] =
     ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
 
-type Words<'a> = Vec<Cow<'a, [u8]>>;
+type Args<'a> = Vec<Cow<'a, [u8]>>;
 type Options<'a> = Vec<&'a [u8]>;
 
 /// The commands that stand for one command of the source.
@@ -50,39 +50,39 @@ pub struct Translation<'a> {
 /// A command for [`Store::replay_call`].
 #[derive(Debug)]
 pub struct Call<'a> {
-    words: Words<'a>,
+    args: Args<'a>,
     /// True if it repeats the increments of Quipu's clients.
     is_clients: bool,
 }
 
 impl Call<'_> {
     /// Returns the name and the arguments.
-    pub fn words(&self) -> Vec<&[u8]> {
-        self.words.iter().map(|word| &word[..]).collect()
+    pub fn args(&self) -> Vec<&[u8]> {
+        self.args.iter().map(|arg| &arg[..]).collect()
     }
 }
 
 impl<'a> Translation<'a> {
-    fn of(words: &[&'a [u8]]) -> Self {
-        Self::default().and(words, [])
+    fn of(args: &[&'a [u8]]) -> Self {
+        Self::default().and(args, [])
     }
 
     const fn lacking(reason: &'static str) -> Self {
         Self { calls: Vec::new(), lacks: Some(reason) }
     }
 
-    /// Adds a command that ends with computed words.
-    fn and(mut self, words: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
-        let more = more.into_iter().map(|word| Cow::Owned(word.into_bytes()));
-        let words = words.iter().map(|word| Cow::Borrowed(*word)).chain(more).collect();
-        self.calls.push(Call { words, is_clients: false });
+    /// Adds a command that ends with computed arguments.
+    fn and(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
+        let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
+        let args = args.iter().map(|arg| Cow::Borrowed(*arg)).chain(more).collect();
+        self.calls.push(Call { args, is_clients: false });
         self
     }
 
     /// Adds a command that repeats the increments of clients.
-    fn and_increment(self, words: &[&'a [u8]], by: Option<&Number>) -> Self {
+    fn and_increment(self, args: &[&'a [u8]], by: Option<&Number>) -> Self {
         let Some(by) = by else { return self };
-        let mut all = self.and(words, [by.to_string()]);
+        let mut all = self.and(args, [by.to_string()]);
         if let Some(call) = all.calls.last_mut() {
             call.is_clients = true;
         }
@@ -91,23 +91,23 @@ impl<'a> Translation<'a> {
 }
 
 /// Splits a command of the source into commands of one key each, where the result is the same. The keys can be in different shards.
-pub fn split_by_key<'a>(words: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
+pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     let sets = |pairs: &[&'a [u8]], options: &[&'a [u8]]| {
         pairs.chunks(2).map(|pair| [&[&b"SET"[..]], pair, options].concat()).collect()
     };
-    match words {
+    match args {
         [name, keys @ ..] if keys.len() > 1 && (is(name, "del") || is(name, "unlink")) => {
             keys.iter().map(|key| vec![name, *key]).collect()
         }
         [name, pairs @ ..] if pairs.len() > 1 && (is(name, "mset") || is(name, "msetnx")) => sets(pairs, &[]),
         [name, count, rest @ ..] if is(name, "msetex") => {
             let parts = number(count).and_then(|count| rest.split_at_checked(count.checked_mul(2)?));
-            parts.map_or_else(|| vec![words.to_vec()], |(pairs, options)| sets(pairs, options))
+            parts.map_or_else(|| vec![args.to_vec()], |(pairs, options)| sets(pairs, options))
         }
         [name, from, to, member] if is(name, "smove") && from != to => {
             vec![vec![b"SREM", from, member], vec![b"SADD", to, member]]
         }
-        _ => vec![words.to_vec()],
+        _ => vec![args.to_vec()],
     }
 }
 
@@ -116,10 +116,10 @@ impl Store {
     ///
     /// # Errors
     /// The reason for which the result differs from the source's.
-    pub fn replay(&mut self, words: &[&[u8]]) -> Result<(), String> {
+    pub fn replay(&mut self, args: &[&[u8]]) -> Result<(), String> {
         let mut result = Ok(());
-        for words in split_by_key(words) {
-            let Translation { calls, lacks } = self.translate(&words);
+        for args in split_by_key(args) {
+            let Translation { calls, lacks } = self.translate(&args);
             for call in &calls {
                 result = result.and(self.replay_call(call));
             }
@@ -129,16 +129,16 @@ impl Store {
     }
 
     /// Translates a part of a [split](split_by_key) command, for the current content and database.
-    pub fn translate<'a>(&mut self, words: &[&'a [u8]]) -> Translation<'a> {
+    pub fn translate<'a>(&mut self, args: &[&'a [u8]]) -> Translation<'a> {
         self.begin_replay();
-        let [name, key, ..] = words else { return Translation::of(words) };
+        let [name, key, ..] = args else { return Translation::of(args) };
         let (name, stored) = (String::from_utf8_lossy(name).to_ascii_lowercase(), self.name_of(key));
-        let translation = self.translation(&name, &stored, words);
-        let mut translation = translation.unwrap_or_else(|| Translation::of(words));
+        let translation = self.translation(&name, &stored, args);
+        let mut translation = translation.unwrap_or_else(|| Translation::of(args));
         if POSITIONAL.contains(&&*name) && self.note_on(&stored).is_some_and(|note| note.is_reordered) {
             translation.lacks = Some(REORDERED);
         }
-        let keeps_ttl = words.iter().skip(3).any(|option| is(option, "keepttl"));
+        let keeps_ttl = args.iter().skip(3).any(|option| is(option, "keepttl"));
         if ["del", "unlink", "delex", "setnx"].contains(&&*name) || name == "set" && !keeps_ttl {
             self.replay.forget(&stored);
         }
@@ -153,8 +153,8 @@ impl Store {
     /// # Errors
     /// The command's error, or the reason for which its result differs from the source's.
     pub fn replay_call(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let (words, mut replies) = (call.words(), Replies::default());
-        let Some((name, arguments)) = words.split_first() else { return Ok(()) };
+        let (args, mut replies) = (call.args(), Replies::default());
+        let Some((name, arguments)) = args.split_first() else { return Ok(()) };
         // The arguments would make each unknown command a reason of its own.
         let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
         let command = Command::find(name).ok_or_else(unknown)?;
@@ -163,7 +163,7 @@ impl Store {
         self.replay.is_running = false;
         match replies.take().pop() {
             Some(Reply::Error(error)) => Err(error),
-            Some(Reply::Bulk(id)) if command.name == "xadd" && streams::is_renumbered(&words, &id) => {
+            Some(Reply::Bulk(id)) if command.name == "xadd" && streams::is_renumbered(&args, &id) => {
                 Err(RENUMBERED.to_owned())
             }
             _ => Ok(()),
@@ -171,8 +171,8 @@ impl Store {
     }
 
     /// Returns `None` if the command runs as it is. `name` is in lower case, and `stored` is the stored name of the first argument.
-    fn translation<'a>(&self, name: &str, stored: &[u8], words: &[&'a [u8]]) -> Option<Translation<'a>> {
-        let (key, rest) = (words[1], &words[2..]);
+    fn translation<'a>(&self, name: &str, stored: &[u8], args: &[&'a [u8]]) -> Option<Translation<'a>> {
+        let (key, rest) = (args[1], &args[2..]);
         let renamed = |name: &'static str, rest: &[&'a [u8]]| {
             Translation::of(&[&[name.as_bytes(), key], rest].concat())
         };
@@ -187,7 +187,7 @@ impl Store {
             {
                 Translation::lacking(GONE)
             }
-            ("expire" | "pexpire" | "expireat" | "pexpireat", [_, ..]) => Translation::of(&words[..3]),
+            ("expire" | "pexpire" | "expireat" | "pexpireat", [_, ..]) => Translation::of(&args[..3]),
             ("delex" | "delifeq", _) => renamed("DEL", &[]),
             ("set", [value, options @ ..]) => self.translate_set(stored, key, value, options),
             ("setnx", [_]) => renamed("SET", rest),
@@ -202,7 +202,7 @@ impl Store {
             ("hsetex", _) => {
                 let (pairs, options) = listed(rest, "fields", 2)?;
                 let has_ttl =
-                    options.iter().any(|word| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(word, unit)));
+                    options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
                 Translation {
                     lacks: has_ttl.then_some(FIELD_TTLS),
                     ..self.translate_fields(stored, key, pairs)
@@ -218,12 +218,12 @@ impl Store {
                 if options
                     .iter()
                     .take(6)
-                    .take_while(|word| float(word).is_none())
-                    .any(|word| is(word, "incr")) =>
+                    .take_while(|arg| float(arg).is_none())
+                    .any(|arg| is(arg, "incr")) =>
             {
                 self.translate_score(stored, key, by, member)?
             }
-            _ => return self.translate_stream(name, stored, words),
+            _ => return self.translate_stream(name, stored, args),
         })
     }
 
@@ -235,19 +235,19 @@ impl Store {
         value: &'a [u8],
         mut options: &[&'a [u8]],
     ) -> Translation<'a> {
-        let mut words = vec![b"SET", key, value];
+        let mut args = vec![b"SET", key, value];
         while let [option, rest @ ..] = options {
             let is_any = |names: &[&str]| names.iter().any(|name| is(option, name));
             options = rest;
             if is_any(&["ifeq", "ifne", "ifdeq", "ifdne"]) {
                 options = rest.get(1..).unwrap_or_default();
             } else if !is_any(&["nx", "xx", "get"]) {
-                words.push(option);
+                args.push(option);
             }
         }
-        let keeps_ttl = words[3..].iter().any(|option| is(option, "keepttl"));
+        let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
         let increment = self.increment_of(stored, None, value).filter(|_| keeps_ttl);
-        Translation::of(&words).and_increment(&[b"INCRBYFLOAT", key], increment)
+        Translation::of(&args).and_increment(&[b"INCRBYFLOAT", key], increment)
     }
 
     /// Translates a write of fields. A single field can be the result of an increment.
@@ -276,19 +276,19 @@ impl Store {
             return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
         }
         let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
-        write.calls[0].words.push(Cow::Borrowed(member));
+        write.calls[0].args.push(Cow::Borrowed(member));
         Some(write)
     }
 }
 
-/// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` words. Returns the list and the options.
-fn listed<'a, 'b>(words: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Options<'a>)> {
-    let at = words.iter().position(|word| is(word, name))?;
-    let length = number(words.get(at + 1)?)?.checked_mul(width)?;
-    let (list, after) = words[at + 2..].split_at_checked(length)?;
-    Some((list, [&words[..at], after].concat()))
+/// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` arguments. Returns the list and the options.
+fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Options<'a>)> {
+    let at = args.iter().position(|arg| is(arg, name))?;
+    let length = number(args.get(at + 1)?)?.checked_mul(width)?;
+    let (list, after) = args[at + 2..].split_at_checked(length)?;
+    Some((list, [&args[..at], after].concat()))
 }
 
-fn number(word: &[u8]) -> Option<usize> {
-    std::str::from_utf8(word).ok()?.parse().ok()
+fn number(arg: &[u8]) -> Option<usize> {
+    std::str::from_utf8(arg).ok()?.parse().ok()
 }

@@ -90,22 +90,22 @@ struct Options {
 }
 
 impl Options {
-    /// Parses the options. Returns them and the number of words.
-    fn parse(words: &[&[u8]]) -> (Self, usize) {
+    /// Parses the options. Returns them and the number of arguments.
+    fn parse(args: &[&[u8]]) -> (Self, usize) {
         let mut options = Self::default();
-        for (at, word) in words.iter().enumerate() {
+        for (at, arg) in args.iter().enumerate() {
             let option = match () {
-                () if is(word, "nx") => &mut options.only_new,
-                () if is(word, "xx") => &mut options.only_known,
-                () if is(word, "gt") => &mut options.greater,
-                () if is(word, "lt") => &mut options.less,
-                () if is(word, "ch") => &mut options.counts_changes,
-                () if is(word, "incr") => &mut options.steps,
+                () if is(arg, "nx") => &mut options.only_new,
+                () if is(arg, "xx") => &mut options.only_known,
+                () if is(arg, "gt") => &mut options.greater,
+                () if is(arg, "lt") => &mut options.less,
+                () if is(arg, "ch") => &mut options.counts_changes,
+                () if is(arg, "incr") => &mut options.steps,
                 () => return (options, at),
             };
             *option = true;
         }
-        (options, words.len())
+        (options, args.len())
     }
 
     fn check(&self, pairs: usize) -> Result {
@@ -372,7 +372,7 @@ pub(super) fn zmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let (keys, options) = arguments[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
     let (end, count) = match options {
         [end] => (end, 1),
-        [end, word, count] if is(word, "count") => {
+        [end, arg, count] if is(arg, "count") => {
             (end, more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?)
         }
         _ => return Err(Failure::SYNTAX),

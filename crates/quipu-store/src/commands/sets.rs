@@ -313,7 +313,7 @@ pub(super) fn sintercard(
     let keys = keys.ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
     let limit = match &arguments[count + 1..] {
         [] => 0,
-        [word, limit] if is(word, "limit") => {
+        [arg, limit] if is(arg, "limit") => {
             let limit = integer(limit).ok().and_then(|limit| usize::try_from(limit).ok());
             limit.ok_or(Failure::new("ERR LIMIT can't be negative"))?
         }

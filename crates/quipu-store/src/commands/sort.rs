@@ -33,7 +33,7 @@ struct Sort<'a> {
 }
 
 impl<'a> Sort<'a> {
-    fn parse(mut words: &[&'a [u8]], can_store: bool) -> Result<Self> {
+    fn parse(mut args: &[&'a [u8]], can_store: bool) -> Result<Self> {
         let mut sort = Self {
             by: None,
             gets: Vec::new(),
@@ -42,24 +42,24 @@ impl<'a> Sort<'a> {
             is_alphabetic: false,
             target: None,
         };
-        while let Some((option, rest)) = words.split_first() {
-            words = rest;
+        while let Some((option, rest)) = args.split_first() {
+            args = rest;
             match rest {
                 _ if is(option, "asc") => sort.is_descending = false,
                 _ if is(option, "desc") => sort.is_descending = true,
                 _ if is(option, "alpha") => sort.is_alphabetic = true,
                 [offset, count, ..] if is(option, "limit") => {
                     sort.limit = (integer(offset)?, integer(count)?);
-                    words = &rest[2..];
+                    args = &rest[2..];
                 }
-                [word, after @ ..] => {
+                [arg, after @ ..] => {
                     match () {
-                        () if is(option, "by") => sort.by = Some(word),
-                        () if is(option, "get") => sort.gets.push(word),
-                        () if is(option, "store") && can_store => sort.target = Some(word),
+                        () if is(option, "by") => sort.by = Some(arg),
+                        () if is(option, "get") => sort.gets.push(arg),
+                        () if is(option, "store") && can_store => sort.target = Some(arg),
                         () => return Err(Failure::SYNTAX),
                     }
-                    words = after;
+                    args = after;
                 }
                 [] => return Err(Failure::SYNTAX),
             }

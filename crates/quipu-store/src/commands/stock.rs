@@ -8,17 +8,17 @@ pub(super) const PATIENCE: u64 = 10_000;
 
 impl Command {
     /// Returns true for a call that changes nothing, although others of the same command do.
-    pub fn only_asks(&self, words: &[&[u8]]) -> bool {
-        let is_asked = |action: &&[u8]| ["show", "count", "help"].iter().any(|word| is(action, word));
-        let is_list = self.name == "quipu.home" && words.len() == 1;
-        is_list || matches!(self.name, "quipu.stock" | "quipu.window") && words.get(1).is_some_and(is_asked)
+    pub fn only_asks(&self, args: &[&[u8]]) -> bool {
+        let is_asked = |action: &&[u8]| ["show", "count", "help"].iter().any(|arg| is(action, arg));
+        let is_list = self.name == "quipu.home" && args.len() == 1;
+        is_list || matches!(self.name, "quipu.stock" | "quipu.window") && args.get(1).is_some_and(is_asked)
     }
 
     /// Returns true if a call can need more memory. Some of a command that [grows](Self::grows) only free it.
     #[inline]
-    pub fn call_grows(&self, words: &[impl AsRef<[u8]>]) -> bool {
+    pub fn call_grows(&self, args: &[impl AsRef<[u8]>]) -> bool {
         let frees = |action: &[u8]| is(action, "destroy") || is(action, "delconsumer");
-        self.grows && !(self.name == "xgroup" && words.get(1).is_some_and(|action| frees(action.as_ref())))
+        self.grows && !(self.name == "xgroup" && args.get(1).is_some_and(|action| frees(action.as_ref())))
     }
 
     /// Returns the number of pieces that a call takes from a stock. Calls of other commands take none.
@@ -102,7 +102,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Arguments<'_>) -> Re
     let sold = [key, b":sold"].concat();
     let id = match options {
         [] => None,
-        [word, id] if is(word, "id") => match once::look(store, &sold, count, id)? {
+        [arg, id] if is(arg, "id") => match once::look(store, &sold, count, id)? {
             (_, None) => return Ok(Some(0)),
             (_, id) => id,
         },

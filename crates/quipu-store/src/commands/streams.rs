@@ -73,7 +73,7 @@ enum Limit {
     First(Id),
 }
 
-/// The options of `XADD` and `XTRIM`, and the words after them.
+/// The options of `XADD` and `XTRIM`, and the arguments after them.
 struct Options<'a> {
     trim: Option<Trim>,
     only_known: bool,
@@ -82,10 +82,10 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(mut words: Arguments<'a>, adds: bool) -> Result<Self> {
+    fn parse(mut args: Arguments<'a>, adds: bool) -> Result<Self> {
         let (mut limit, mut is_about, mut most) = (None, false, None);
         let (mut only_known, mut is_late) = (false, false);
-        while let [option, rest @ ..] = words {
+        while let [option, rest @ ..] = args {
             let name = if is(option, "maxlen") { "maxlen" } else { "minid" };
             if is(option, name) && !rest.is_empty() {
                 if limit.is_some() {
@@ -99,15 +99,15 @@ impl<'a> Options<'a> {
                     let length = usize::try_from(integer(rest[0])?);
                     Limit::Length(length.map_err(|_| Failure::new("ERR The MAXLEN argument must be >= 0."))?)
                 });
-                words = &rest[1..];
+                args = &rest[1..];
             } else if is(option, "limit") && !rest.is_empty() {
                 let number = usize::try_from(integer(rest[0])?);
                 most = Some(number.map_err(|_| Failure::new("ERR The LIMIT argument must be >= 0."))?);
-                words = &rest[1..];
+                args = &rest[1..];
             } else if adds && is(option, "nomkstream") {
-                (only_known, words) = (true, rest);
+                (only_known, args) = (true, rest);
             } else if adds && is(option, "late") {
-                (is_late, words) = (true, rest);
+                (is_late, args) = (true, rest);
             } else if adds {
                 break;
             } else {
@@ -128,7 +128,7 @@ impl<'a> Options<'a> {
             return Err(Failure::new(problem));
         }
         let trim = limit.map(|limit| Trim { limit, is_about, most });
-        Ok(Self { trim, only_known, is_late, rest: words })
+        Ok(Self { trim, only_known, is_late, rest: args })
     }
 }
 

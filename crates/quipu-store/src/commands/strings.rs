@@ -127,7 +127,7 @@ impl<'a> Options<'a> {
 
 /// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
 pub(super) fn is_claim(store: &Store, arguments: Arguments<'_>) -> bool {
-    let has = |word| arguments.iter().skip(2).any(|option| is(option, word));
+    let has = |arg| arguments.iter().skip(2).any(|option| is(option, arg));
     arguments.len() > 2 && (has("nx") || has("xx") && store.is_claim(&store.name_of(arguments[0])))
 }
 

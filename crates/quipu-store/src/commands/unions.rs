@@ -73,17 +73,17 @@ struct Options {
 }
 
 impl Options {
-    /// Parses the words after `keys` keys. `is_stored` says that the result is, and `is_counted` that only its length is
+    /// Parses the arguments after `keys` keys. `is_stored` says that the result is, and `is_counted` that only its length is
     /// wanted.
     fn parse(
-        mut words: &[&[u8]],
+        mut args: &[&[u8]],
         keys: usize,
         operation: Operation,
         (is_stored, is_counted): (bool, bool),
     ) -> Result<Self> {
         let mut options = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
         let has_scores = operation != Operation::Difference && !is_counted;
-        while let Some((option, rest)) = words.split_first() {
+        while let Some((option, rest)) = args.split_first() {
             let used = match () {
                 () if has_scores && rest.len() >= keys && is(option, "weights") => {
                     let weight =
@@ -111,7 +111,7 @@ impl Options {
                 }
                 () => return Err(Failure::SYNTAX),
             };
-            words = &rest[used..];
+            args = &rest[used..];
         }
         Ok(options)
     }
@@ -133,15 +133,15 @@ type Combined<'a> = Vec<(&'a [u8], f64)>;
 fn combine<'a>(
     store: &'a Store,
     command: &str,
-    words: &[&[u8]],
+    args: &[&[u8]],
     operation: Operation,
     form: (bool, bool),
 ) -> Result<(Combined<'a>, Options)> {
-    let count = integer(words[0])?;
+    let count = integer(args[0])?;
     if count < 1 {
         return Err(Failure::from(format!("ERR at least 1 input key is needed for '{command}' command")));
     }
-    let keys = usize::try_from(count).ok().and_then(|count| words[1..].split_at_checked(count));
+    let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
     let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
     let options = Options::parse(rest, keys.len(), operation, form)?;

@@ -32,8 +32,8 @@ pub fn wrong_number(name: &str) -> String {
 
 /// Replies to `HELP` with the ways to call a command. Any other call is an error.
 pub(super) fn help(name: &str, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    let [word] = arguments else { return Err(Failure::wrong_number(name)) };
-    if !is(word, "help") {
+    let [arg] = arguments else { return Err(Failure::wrong_number(name)) };
+    if !is(arg, "help") {
         return Err(Failure::wrong_number(name));
     }
     let title = format!("{} <subcommand> [<arg> ...]. Subcommands are:", name.to_ascii_uppercase());

@@ -39,9 +39,9 @@ struct Options {
 }
 
 impl Options {
-    fn parse(words: &[&[u8]], now: u64, window: &Window) -> Result<Self, Failure> {
+    fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self, Failure> {
         let misuse = || Failure::wrong_number("quipu.window");
-        let (pairs, []) = words.as_chunks::<2>() else { return Err(misuse()) };
+        let (pairs, []) = args.as_chunks::<2>() else { return Err(misuse()) };
         let (mut at, mut seconds) = (now, window.seconds);
         for [option, value] in pairs {
             match integer(value)? {

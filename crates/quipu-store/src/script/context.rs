@@ -22,8 +22,8 @@ const ALWAYS_REPLICATED: &str =
 /// The work of a command, as the number of bytes that are written in the same time.
 const COMMAND: usize = 3200;
 
-/// The work for a word of a command, and for one that is a fraction, in the same unit.
-const WORD: usize = 64;
+/// The work for an argument of a command, and for one that is a fraction, in the same unit.
+const ARG_OVERHEAD: usize = 64;
 const FRACTION: usize = 1024;
 
 /// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
@@ -113,10 +113,10 @@ impl<'a> Context<'a> {
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
         let mut reply = LuaReply::new(call.maker(), self.state.is_third);
-        match words(call) {
-            Ok(words) => {
-                let words: SmallVec<[&[u8]; 8]> = words.iter().map(bytes).collect();
-                self.execute(&words, call.maker().limit(), &mut reply)?;
+        match args(call) {
+            Ok(args) => {
+                let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
+                self.execute(&args, call.maker().limit(), &mut reply)?;
             }
             Err(problem) => reply.error(problem),
         }
@@ -134,9 +134,9 @@ impl<'a> Context<'a> {
     }
 
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
-    fn execute(&mut self, words: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
-        let command = Command::find(words[0]);
-        let publishes = command.is_none() && words[0].eq_ignore_ascii_case(b"publish");
+    fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
+        let command = Command::find(args[0]);
+        let publishes = command.is_none() && args[0].eq_ignore_ascii_case(b"publish");
         let most = self
             .caller
             .store()
@@ -153,20 +153,20 @@ impl<'a> Context<'a> {
                 return Ok(());
             }
             if publishes {
-                self.state.growth += words.iter().map(|word| WORD + word.len()).sum::<usize>();
+                self.state.growth += args.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
             }
-            self.execute_other(words, out);
+            self.execute_other(args, out);
             return Ok(());
         };
-        if let Some(problem) = self.refusal(command, words) {
+        if let Some(problem) = self.refusal(command, args) {
             out.error(&problem);
         } else if command.writes {
             self.state.has_written = true;
             let before = self.memory();
-            self.caller.call(command, words, out);
+            self.caller.call(command, args, out);
             self.state.growth = (self.state.growth + self.memory()).saturating_sub(before);
         } else {
-            self.caller.call(command, words, out);
+            self.caller.call(command, args, out);
         }
         Ok(())
     }
@@ -180,15 +180,15 @@ impl<'a> Context<'a> {
         )
     }
 
-    fn refusal(&self, command: &Command, words: &[&[u8]]) -> Option<String> {
+    fn refusal(&self, command: &Command, args: &[&[u8]]) -> Option<String> {
         let problem = if command.is_script() {
             NO_SCRIPT
-        } else if !command.takes(words.len()) {
+        } else if !command.takes(args.len()) {
             WRONG_NUMBER
-        } else if command.keys_in(&words[1..]).any(|at| words[at + 1].starts_with(RESERVED)) {
+        } else if command.keys_in(&args[1..]).any(|at| args[at + 1].starts_with(RESERVED)) {
             "ERR this key is reserved for the server"
-        } else if command.reads_streams() && command.waits(&words[1..]) {
-            let name = String::from_utf8_lossy(words[0]);
+        } else if command.reads_streams() && command.waits(&args[1..]) {
+            let name = String::from_utf8_lossy(args[0]);
             return Some(format!("ERR {name} command is not allowed with BLOCK option from scripts"));
         } else if command.writes && self.state.is_read_only {
             READ_ONLY
@@ -200,18 +200,18 @@ impl<'a> Context<'a> {
         Some(problem.to_owned())
     }
 
-    fn execute_other(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        let name = words[0].to_ascii_lowercase();
+    fn execute_other(&mut self, args: &[&[u8]], out: &mut dyn Output) {
+        let name = args[0].to_ascii_lowercase();
         if !matches!(&*name, b"time" | b"ping" | b"echo" | b"select") {
-            if !self.caller.call_other(words, out) {
+            if !self.caller.call_other(args, out) {
                 out.error("ERR Unknown Redis command called from script");
             }
             return;
         }
-        if let Err(problem) = self.caller.admit(words) {
+        if let Err(problem) = self.caller.admit(args) {
             return out.error(&problem);
         }
-        match (&*name, words) {
+        match (&*name, args) {
             (b"time", [_]) => {
                 let now = self.caller.store().now();
                 out.array(2);
@@ -256,10 +256,10 @@ impl<'a> Context<'a> {
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        let words = words(call).map_err(|problem| plain(call, problem))?;
-        let words: SmallVec<[&[u8]; 8]> = words.iter().map(bytes).collect();
+        let args = args(call).map_err(|problem| plain(call, problem))?;
+        let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
         let unknown = || plain(call, "ERR Invalid command passed to redis.acl_check_cmd()");
-        let is_allowed = self.caller.allows(&words).ok_or_else(unknown)?;
+        let is_allowed = self.caller.allows(&args).ok_or_else(unknown)?;
         call.give(is_allowed);
         Ok(())
     }
@@ -288,7 +288,7 @@ impl<'a> Context<'a> {
         if log.bytes > MAX_LOG_BYTES {
             log.dropped += 1;
         } else {
-            log.bytes += WORD + text.len();
+            log.bytes += ARG_OVERHEAD + text.len();
             log.messages.push((level, text));
         }
         Ok(())
@@ -301,12 +301,12 @@ fn integer(value: &Value) -> i64 {
 }
 
 /// Returns the arguments as texts, and counts the work of a command with them.
-fn words(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
-    call.spend(COMMAND + WORD * call.len());
+fn args(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
+    call.spend(COMMAND + ARG_OVERHEAD * call.len());
     if call.is_empty() {
         return Err("ERR Please specify at least one argument for this redis lib call");
     }
-    let word = |index| match call.get(index) {
+    let arg = |index| match call.get(index) {
         Value::Text(text) => Ok(Value::Text(text.clone())),
         Value::Number(number) => {
             call.spend(if number.fract() == 0.0 { 0 } else { FRACTION });
@@ -315,18 +315,18 @@ fn words(call: &Call<'_>) -> Result<SmallVec<[Value; 8]>, &'static str> {
         }
         _ => Err("ERR Lua redis lib command arguments must be strings or integers"),
     };
-    let words: SmallVec<[Value; 8]> = (0..call.len()).map(word).collect::<Result<_, _>>()?;
+    let args: SmallVec<[Value; 8]> = (0..call.len()).map(arg).collect::<Result<_, _>>()?;
     // A text counts once for the script's memory, however often it is passed.
-    let size = words.iter().fold(0_usize, |size, word| size.saturating_add(bytes(word).len()));
+    let size = args.iter().fold(0_usize, |size, arg| size.saturating_add(bytes(arg).len()));
     if size > call.maker().limit() {
         return Err("ERR the arguments of this command are larger than the memory limit of scripts");
     }
     call.spend(size);
-    Ok(words)
+    Ok(args)
 }
 
-fn bytes(word: &Value) -> &[u8] {
-    match word {
+fn bytes(arg: &Value) -> &[u8] {
+    match arg {
         Value::Text(text) => text.bytes(),
         _ => &[],
     }

@@ -128,16 +128,16 @@ impl Parts {
 
     /// Begins the script that was chosen.
     pub(super) fn begin(&mut self, keys: &[&[u8]], arguments: &[&[u8]], seed: u64) {
-        self.set_words(keys, arguments);
+        self.set_args(keys, arguments);
         if let Some(program) = &self.next {
             self.machine.begin(program, MEMORY, seed);
         }
     }
 
-    fn set_words(&self, keys: &[&[u8]], arguments: &[&[u8]]) {
+    fn set_args(&self, keys: &[&[u8]], arguments: &[&[u8]]) {
         let globals = self.machine.globals();
-        for (name, words) in self.names.iter().zip([keys, arguments]) {
-            globals.set(name.clone(), Value::Table(self.list(words)));
+        for (name, args) in self.names.iter().zip([keys, arguments]) {
+            globals.set(name.clone(), Value::Table(self.list(args)));
         }
     }
 
@@ -150,7 +150,7 @@ impl Parts {
         seed: u64,
     ) -> Result<(), Failure> {
         let (program, _) = self.program(hash, text, true)?;
-        self.set_words(keys, arguments);
+        self.set_args(keys, arguments);
         let name = name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes()));
         let [open, close] = &library::HIDDEN;
         let arguments = [program.function(), Value::Native(open), Value::Native(close), name];
@@ -163,11 +163,11 @@ impl Parts {
         Registry::new(self.machine.globals().clone(), self.names.clone(), self.redis.clone())
     }
 
-    fn list(&self, words: &[&[u8]]) -> Table {
+    fn list(&self, args: &[&[u8]]) -> Table {
         let maker = self.machine.maker();
-        let table = maker.table(words.len(), 0);
-        for word in words {
-            table.push(maker.text(word));
+        let table = maker.table(args.len(), 0);
+        for arg in args {
+            table.push(maker.text(arg));
         }
         table
     }

@@ -19,16 +19,16 @@ impl Flags {
         let end = line.iter().position(|byte| *byte == b'\n');
         let end = end.ok_or(Failure::new("ERR Invalid script shebang"))?;
         let line = String::from_utf8_lossy(&line[..end]);
-        let mut words = line.split_whitespace();
-        let engine = words.next().unwrap_or_default();
+        let mut args = line.split_whitespace();
+        let engine = args.next().unwrap_or_default();
         if engine != "lua" {
             return Err(Failure::from(format!("ERR Unexpected engine in script shebang: #!{engine}")));
         }
         let mut bits = 0;
-        for word in words {
-            let flags = word.strip_prefix("flags=");
+        for arg in args {
+            let flags = arg.strip_prefix("flags=");
             let flags =
-                flags.ok_or_else(|| Failure::from(format!("ERR Unknown lua shebang option: {word}")))?;
+                flags.ok_or_else(|| Failure::from(format!("ERR Unknown lua shebang option: {arg}")))?;
             for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
                 let unknown = || Failure::from(format!("ERR Unexpected flag in script shebang: {flag}"));
                 bits |= bit_of(flag.as_bytes()).ok_or_else(unknown)?;

@@ -78,12 +78,12 @@ fn name_of(text: &[u8]) -> Result<String, Failure> {
     let line = text.strip_prefix(b"#!").ok_or(Failure::new("ERR Missing library metadata"))?;
     let end = line.iter().position(|byte| *byte == b'\n');
     let line = String::from_utf8_lossy(&line[..end.ok_or(Failure::new("ERR Invalid library metadata"))?]);
-    let mut words = line.split_whitespace();
-    let (engine, mut name) = (words.next().unwrap_or_default(), None);
-    for word in words {
-        let value = word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
+    let mut args = line.split_whitespace();
+    let (engine, mut name) = (args.next().unwrap_or_default(), None);
+    for arg in args {
+        let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
         let (_, value) =
-            value.ok_or_else(|| Failure::from(format!("ERR Invalid metadata value given: {word}")))?;
+            value.ok_or_else(|| Failure::from(format!("ERR Invalid metadata value given: {arg}")))?;
         if name.replace(value.to_owned()).is_some() {
             return Err(Failure::new("ERR Invalid metadata value, name argument was given multiple times"));
         }
@@ -139,9 +139,9 @@ impl Store {
         Flags(self.libraries().find(name).map(|(function, ..)| function.flags))
     }
 
-    /// Executes `FUNCTION` with a subcommand that concerns the libraries. The words begin with that.
-    pub fn function(&mut self, words: &[&[u8]], out: &mut dyn Output) {
-        let result = match words {
+    /// Executes `FUNCTION` with a subcommand that concerns the libraries. The arguments begin with that.
+    pub fn function(&mut self, args: &[&[u8]], out: &mut dyn Output) {
+        let result = match args {
             [name, options @ .., text] if is(name, "load") => self.load_library(options, text, out),
             [name, library] if is(name, "delete") => self.delete_library(library, out),
             [name] if is(name, "dump") => {
@@ -150,10 +150,10 @@ impl Store {
             }
             [name, dump] if is(name, "restore") => self.restore_libraries(dump, b"append", out),
             [name, dump, policy] if is(name, "restore") => self.restore_libraries(dump, policy, out),
-            [name] | [name, _] if is(name, "flush") => self.flush_libraries(words.get(1).copied(), out),
+            [name] | [name, _] if is(name, "flush") => self.flush_libraries(args.get(1).copied(), out),
             [name, options @ ..] if is(name, "list") => self.list_libraries(options, out),
             _ => {
-                let name = String::from_utf8_lossy(words.first().copied().unwrap_or_default()).into_owned();
+                let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default()).into_owned();
                 Err(Failure::from(format!(
                     "ERR unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP."
                 )))
@@ -343,13 +343,13 @@ impl Script {
     pub(super) fn of_function(
         store: &mut Store,
         name: &[u8],
-        words: (&[&[u8]], &[&[u8]]),
+        args: (&[&[u8]], &[&[u8]]),
         is_read_only: bool,
     ) -> Result<Self, Failure> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or(Failure::new("ERR Function not found"))?;
         let mut engine = Engine::take(&mut store.rng);
-        engine.begin_library((&hash, &library.code), Some(&function.name), words, store.rng.u64(..))?;
+        engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
         let mut script = Self::new(engine, function.name, Flags(Some(function.flags)), is_read_only)?;
         script.state.registry = Some(script.engine.registry());
         Ok(script)

@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 4 << 20;
 pub(super) struct Registry {
     globals: Table,
     /// The names `KEYS` and `ARGV`, which no library and no function sees.
-    words: [Value; 2],
+    args: [Value; 2],
     /// The name `redis`, its value, and its value for libraries.
     redis: [Value; 3],
     /// The functions by name, while the library runs.
@@ -34,10 +34,10 @@ impl Drop for Registry {
 }
 
 impl Registry {
-    pub(super) const fn new(globals: Table, words: [Value; 2], redis: [Value; 3]) -> Self {
+    pub(super) const fn new(globals: Table, args: [Value; 2], redis: [Value; 3]) -> Self {
         Self {
             globals,
-            words,
+            args,
             redis,
             callbacks: None,
             functions: Vec::new(),
@@ -48,7 +48,7 @@ impl Registry {
 
     /// Begins a library. Gives the table that will have its functions.
     pub(super) fn open(&mut self, call: &mut Call<'_>) {
-        self.words.iter().for_each(|name| self.globals.set(name.clone(), Value::Nil));
+        self.args.iter().for_each(|name| self.globals.set(name.clone(), Value::Nil));
         let [name, _, shown] = self.redis.clone();
         self.globals.set(name, shown);
         let callbacks = call.maker().table(0, 1);

@@ -247,8 +247,8 @@ mod tests {
     }
 
     fn call(store: &mut Store, line: &str) {
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&words, &mut Replies::default());
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        store.execute(&args, &mut Replies::default());
     }
 
     /// Writes 1000 keys, half of them with deadlines, uses every tenth again, and removes half of all.

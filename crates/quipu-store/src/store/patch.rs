@@ -165,8 +165,8 @@ mod tests {
                 &[b"SETRANGE", b"k", b"5", b"def"],
                 &[b"SETRANGE", b"new", b"1000000", b"z"],
             ];
-            for (index, words) in commands.into_iter().enumerate() {
-                paris.execute(words, &mut Replies::default());
+            for (index, args) in commands.into_iter().enumerate() {
+                paris.execute(args, &mut Replies::default());
                 let frame = paris.take_frames().next().unwrap().bytes;
                 assert!(index == 0 || frame.len() < most, "{} bytes for {index}", frame.len());
                 assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
@@ -218,8 +218,8 @@ mod tests {
         let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         paris.write_format(FORMAT);
-        for words in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
-            paris.execute(&words, &mut Replies::default());
+        for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
+            paris.execute(&args, &mut Replies::default());
             let frame = paris.take_frames().next().unwrap().bytes;
             assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
             tokyo.execute(&[b"FLUSHALL"], &mut Replies::default());

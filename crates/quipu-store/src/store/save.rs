@@ -174,16 +174,16 @@ mod tests {
             let change = |store: &mut Store, rng: &mut fastrand::Rng| {
                 // A flush is rare.
                 let form = forms[..forms.len() - usize::from(rng.u8(..) > 1)][rng.usize(..forms.len() - 1)];
-                let words = form.split(' ').map(|word| match word {
+                let args = form.split(' ').map(|arg| match arg {
                     "M" | "V" => rng.u8(..9).to_string(),
                     kind if kind.len() == 1 && kind != "*" && kind != "1" && kind != "2" && kind != "5" => {
                         format!("{kind}{}", rng.u8(..40))
                     }
                     other => other.to_owned(),
                 });
-                let words: Vec<String> = words.collect();
+                let args: Vec<String> = args.collect();
                 store.select(rng.usize(..2)).unwrap();
-                call(store, &words.iter().map(String::as_bytes).collect::<Vec<_>>());
+                call(store, &args.iter().map(String::as_bytes).collect::<Vec<_>>());
                 store.select_all();
             };
             (0..300).for_each(|_| change(&mut paris, &mut rng));

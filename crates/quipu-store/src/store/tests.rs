@@ -41,9 +41,9 @@ struct Cluster {
 }
 
 fn call(store: &mut Store, line: &str) -> Reply {
-    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let mut replies = Replies::default();
-    store.execute(&words, &mut replies);
+    store.execute(&args, &mut replies);
     replies.take().remove(0)
 }
 

@@ -101,8 +101,8 @@ mod tests {
         let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         let run = |store: &mut Store, line: &str| {
-            let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-            store.execute(&words, &mut Replies::default());
+            let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+            store.execute(&args, &mut Replies::default());
         };
         paris.write_format(FORMAT);
         paris.set_time(1_000_000);

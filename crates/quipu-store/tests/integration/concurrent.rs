@@ -56,9 +56,9 @@ impl Sites {
     }
 
     fn call(&mut self, site: usize, line: &str) -> Reply {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        self.stores[site].execute(&words, &mut replies);
+        self.stores[site].execute(&args, &mut replies);
         let reply = replies.take().remove(0);
         assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
         reply

@@ -9,12 +9,12 @@ fn store(name: &str) -> Store {
     store
 }
 
-fn call(store: &mut Store, words: &[&str]) -> Reply {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+fn call(store: &mut Store, args: &[&str]) -> Reply {
+    let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
     let mut replies = Replies::default();
-    match words[0] {
-        b"FUNCTION" => store.function(&words[1..], &mut replies),
-        _ => store.execute(&words, &mut replies),
+    match args[0] {
+        b"FUNCTION" => store.function(&args[1..], &mut replies),
+        _ => store.execute(&args, &mut replies),
     }
     replies.take().remove(0)
 }

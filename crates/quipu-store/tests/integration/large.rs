@@ -19,9 +19,9 @@ fn say(store: &mut Store, line: &str) -> Reply {
     replies.take().remove(0)
 }
 
-/// Returns some words for each number from 0 up to `count`. The number replaces `#`.
-fn numbered(words: &str, count: usize) -> String {
-    (0..count).map(|number| words.replace('#', &number.to_string())).collect::<Vec<_>>().join(" ")
+/// Returns some arguments for each number from 0 up to `count`. The number replaces `#`.
+fn numbered(args: &str, count: usize) -> String {
+    (0..count).map(|number| args.replace('#', &number.to_string())).collect::<Vec<_>>().join(" ")
 }
 
 fn sent(store: &mut Store) -> usize {
@@ -128,7 +128,7 @@ fn memory_usage_extrapolates_from_samples() {
     let mut store = store();
     say(&mut store, &format!("RPUSH l {} {}", "x ".repeat(1000), "y".repeat(50_000)));
     let usage =
-        ["", "SAMPLES 2000", "SAMPLES 0"].map(|words| say(&mut store, &format!("MEMORY USAGE l {words}")));
+        ["", "SAMPLES 2000", "SAMPLES 0"].map(|args| say(&mut store, &format!("MEMORY USAGE l {args}")));
     assert_eq!(usage, [41_082, 91_081, 91_081].map(Reply::Integer));
 }
 

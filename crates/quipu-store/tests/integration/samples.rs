@@ -16,9 +16,9 @@ fn store() -> Store {
     store
 }
 
-fn call(store: &mut Store, words: &[&[u8]]) -> Reply {
+fn call(store: &mut Store, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(words, &mut replies);
+    store.execute(args, &mut replies);
     store.select_all();
     replies.take().remove(0)
 }
@@ -67,8 +67,8 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
     ];
     let mut read = |read: &str| {
         store.select(database).unwrap();
-        let words: Vec<&str> = read.split(' ').map(|word| if word == "k" { key } else { word }).collect();
-        let mut reply = say(store, &words.join(" "));
+        let args: Vec<&str> = read.split(' ').map(|arg| if arg == "k" { key } else { arg }).collect();
+        let mut reply = say(store, &args.join(" "));
         if let Reply::Array(parts) = &mut reply
             && ["SMEMBERS k", "HGETALL k"].contains(&read)
         {

@@ -13,9 +13,9 @@ fn store() -> Store {
     Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7)
 }
 
-fn run(store: &mut Store, words: &[&[u8]]) -> Reply {
+fn run(store: &mut Store, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(words, &mut replies);
+    store.execute(args, &mut replies);
     replies.take().remove(0)
 }
 

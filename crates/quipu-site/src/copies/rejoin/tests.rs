@@ -16,9 +16,9 @@ struct Cluster {
 
 impl Cluster {
     fn call(&mut self, at: usize, line: &str) -> Reply {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        self.sites[at].0.store.execute(&words, &mut replies);
+        self.sites[at].0.store.execute(&args, &mut replies);
         replies.take().remove(0)
     }
 

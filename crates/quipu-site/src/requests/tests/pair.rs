@@ -144,8 +144,8 @@ impl Pair {
 
 /// Returns the task of one command.
 pub(super) fn task(line: &str) -> Task {
-    let words: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
-    Task { key: words[1].clone(), commands: vec![words], ..Task::default() }
+    let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
+    Task { key: args[1].clone(), commands: vec![args], ..Task::default() }
 }
 
 /// Returns the task of a transaction without watched keys.

@@ -19,13 +19,13 @@ enum References {
 }
 
 impl References {
-    fn parse(word: &[u8]) -> Option<Self> {
+    fn parse(arg: &[u8]) -> Option<Self> {
         let all = [("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)];
-        all.into_iter().find(|(name, _)| is(word, name)).map(|(_, references)| references)
+        all.into_iter().find(|(name, _)| is(arg, name)).map(|(_, references)| references)
     }
 }
 
-/// The options of `XADD` and `XTRIM`, and the words after them.
+/// The options of `XADD` and `XTRIM`, and the arguments after them.
 #[derive(Default)]
 struct Options<'a, 'b> {
     /// `MAXLEN` or `MINID` with its arguments.
@@ -36,23 +36,23 @@ struct Options<'a, 'b> {
 }
 
 impl<'a, 'b> Options<'a, 'b> {
-    fn parse(words: &'b [&'a [u8]]) -> Option<Self> {
-        let mut options = Self { rest: words, ..Self::default() };
-        while let [word, rest @ ..] = options.rest {
-            let length = if is(word, "maxlen") || is(word, "minid") {
+    fn parse(args: &'b [&'a [u8]]) -> Option<Self> {
+        let mut options = Self { rest: args, ..Self::default() };
+        while let [arg, rest @ ..] = options.rest {
+            let length = if is(arg, "maxlen") || is(arg, "minid") {
                 let length = 2 + usize::from([&b"="[..], b"~"].contains(rest.first()?));
                 options.trim = options.rest.get(..length)?;
                 length
-            } else if is(word, "idmp") || is(word, "idmpauto") {
+            } else if is(arg, "idmp") || is(arg, "idmpauto") {
                 options.has_producer = true;
-                2 + usize::from(is(word, "idmp"))
-            } else if let Some(references) = References::parse(word) {
+                2 + usize::from(is(arg, "idmp"))
+            } else if let Some(references) = References::parse(arg) {
                 options.references = references;
                 1
-            } else if is(word, "limit") {
+            } else if is(arg, "limit") {
                 // The source has replaced `~` by the exact result, and a replica ignores the limit.
                 2
-            } else if is(word, "nomkstream") {
+            } else if is(arg, "nomkstream") {
                 1
             } else {
                 break;
@@ -87,9 +87,9 @@ impl Store {
         &self,
         name: &str,
         stored: &[u8],
-        words: &[&'a [u8]],
+        args: &[&'a [u8]],
     ) -> Option<Translation<'a>> {
-        let (key, rest) = (words[1], &words[2..]);
+        let (key, rest) = (args[1], &args[2..]);
         let stream = || self.stream(stored).ok().flatten();
         match (name, rest) {
             ("xadd", _) => {
@@ -117,8 +117,8 @@ impl Store {
 }
 
 /// Returns true if a translated `XADD` has not received the ID that it names.
-pub(super) fn is_renumbered(words: &[&[u8]], given: &[u8]) -> bool {
-    words.get(3).and_then(|wanted| id(wanted, 0).ok()).is_some_and(|wanted| id(given, 0).ok() != Some(wanted))
+pub(super) fn is_renumbered(args: &[&[u8]], given: &[u8]) -> bool {
+    args.get(3).and_then(|wanted| id(wanted, 0).ok()).is_some_and(|wanted| id(given, 0).ok() != Some(wanted))
 }
 
 /// Returns true if a group has not read an entry, or has it pending. The group `except` has just acknowledged it.
@@ -156,10 +156,10 @@ fn delete<'a>(
     key: &'a [u8],
     stream: Option<&Stream>,
     group: Option<&'a [u8]>,
-    words: &[&'a [u8]],
+    args: &[&'a [u8]],
 ) -> Option<Translation<'a>> {
-    let (ids, options) = listed(words, "ids", 1)?;
-    let references = options.first().map_or(Some(References::Keep), |word| References::parse(word))?;
+    let (ids, options) = listed(args, "ids", 1)?;
+    let references = options.first().map_or(Some(References::Keep), |arg| References::parse(arg))?;
     let mut ids = ids.iter().map(|text| id(text, 0).ok()).collect::<Option<Vec<_>>>()?;
     let mut all = Translation::default();
     let Some(stream) = stream else { return Some(all) };
@@ -181,12 +181,12 @@ fn give_back<'a>(
     stream: &Stream,
     name: &'a [u8],
     mode: &[u8],
-    words: &[&'a [u8]],
+    args: &[&'a [u8]],
 ) -> Option<Translation<'a>> {
-    let ((ids, options), group) = (listed(words, "ids", 1)?, stream.group(name)?);
-    let forces = options.iter().any(|word| is(word, "force"));
+    let ((ids, options), group) = (listed(args, "ids", 1)?, stream.group(name)?);
+    let forces = options.iter().any(|arg| is(arg, "force"));
     let given =
-        options.iter().skip_while(|word| !is(word, "retrycount")).nth(1).and_then(|count| number(count));
+        options.iter().skip_while(|arg| !is(arg, "retrycount")).nth(1).and_then(|count| number(count));
     let mut all = Translation::default();
     for text in ids {
         let id = id(text, 0).ok()?;
@@ -213,13 +213,13 @@ fn acknowledge<'a>(mut all: Translation<'a>, key: &'a [u8], stream: &Stream, ids
     for group in stream.groups().filter(|_| !ids.is_empty()) {
         all = with_ids(all, &[b"XACK", key], ids);
         if let Some(call) = all.calls.last_mut() {
-            call.words.insert(2, group.name.clone().into());
+            call.args.insert(2, group.name.clone().into());
         }
     }
     all
 }
 
 /// Adds a command that ends with IDs, unless there are none.
-fn with_ids<'a>(all: Translation<'a>, words: &[&'a [u8]], ids: &[Id]) -> Translation<'a> {
-    if ids.is_empty() { all } else { all.and(words, ids.iter().map(Id::to_string)) }
+fn with_ids<'a>(all: Translation<'a>, args: &[&'a [u8]], ids: &[Id]) -> Translation<'a> {
+    if ids.is_empty() { all } else { all.and(args, ids.iter().map(Id::to_string)) }
 }

@@ -67,14 +67,14 @@ struct Options {
 }
 
 impl Options {
-    fn parse(mut words: Arguments<'_>, now: i64) -> Result<Self> {
+    fn parse(mut args: Arguments<'_>, now: i64) -> Result<Self> {
         let mut options = Self::default();
         let number = |text: &[u8], option: &str| {
             integer(text)
                 .map_err(|_| Failure::from(format!("ERR Invalid {option} option argument for XCLAIM")))
         };
         loop {
-            words = match words {
+            args = match args {
                 [] => return Ok(options),
                 [option, rest @ ..] if is(option, "force") => {
                     options.forces = true;

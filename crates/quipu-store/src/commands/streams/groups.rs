@@ -144,10 +144,10 @@ pub(super) fn no_such_group(key: &[u8], group: &[u8]) -> Failure {
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
-fn options(mut words: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
+fn options(mut args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
     let (mut makes_stream, mut read) = (false, None);
     loop {
-        words = match words {
+        args = match args {
             [] => return Ok((makes_stream, read)),
             [option, rest @ ..] if creates && is(option, "mkstream") => {
                 makes_stream = true;

@@ -31,11 +31,11 @@ pub(in crate::commands) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    pub(in crate::commands) fn parse(mut words: Arguments<'a>, of_group: bool) -> Result<Self> {
+    pub(in crate::commands) fn parse(mut args: Arguments<'a>, of_group: bool) -> Result<Self> {
         let mut reading =
             Self { group: None, count: 0, block: None, acknowledges: false, keys: &[], ids: &[] };
         loop {
-            words = match words {
+            args = match args {
                 [option, time, rest @ ..] if is(option, "block") => {
                     milliseconds(time)?;
                     reading.block = Some(time);
@@ -142,17 +142,17 @@ impl Store {
     /// Returns the arguments of `XREAD` with the present places instead of ids, also of `$`.
     pub fn with_places(&self, command: &Command, arguments: &[&[u8]]) -> Option<Vec<Vec<u8>>> {
         let reading = command.reading(arguments).filter(|reading| reading.group.is_none())?;
-        let mut words: Vec<Vec<u8>> = arguments.iter().map(|word| word.to_vec()).collect();
-        let first = words.len() - reading.ids.len();
+        let mut args: Vec<Vec<u8>> = arguments.iter().map(|arg| arg.to_vec()).collect();
+        let first = args.len() - reading.ids.len();
         for (at, (key, id)) in reading.keys.iter().zip(reading.ids).enumerate() {
             let name = self.name_of(key);
             if *id == b"+" && self.last_entry(&name).is_some() {
                 continue;
             }
             let place = self.place_after(&name, id).ok()?;
-            words[first + at] = format!("{}{SEPARATOR}{}", place.top, place.number).into_bytes();
+            args[first + at] = format!("{}{SEPARATOR}{}", place.top, place.number).into_bytes();
         }
-        Some(words)
+        Some(args)
     }
 }
 

@@ -4,9 +4,9 @@ use super::*;
 use crate::{FORMAT, Frame, Replies, Reply};
 
 fn call(store: &mut Store, line: &str) -> Reply {
-    let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
     let mut replies = Replies::default();
-    store.execute(&words, &mut replies);
+    store.execute(&args, &mut replies);
     replies.take().remove(0)
 }
 

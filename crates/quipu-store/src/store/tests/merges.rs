@@ -11,7 +11,7 @@ fn copy_of(store: &Store) -> Store {
 
 /// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.
 fn may_remove_a_sum(story: &[String], key: &str) -> bool {
-    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|word| line.contains(word));
+    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|arg| line.contains(arg));
     story.iter().filter(concerns).any(|line| !line.contains("INCR"))
 }
 

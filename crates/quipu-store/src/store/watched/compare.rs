@@ -13,7 +13,7 @@ const MAX_SMALL_BYTES: usize = 16 << 10;
 /// The commands that count the entries of each type in constant time.
 const COUNTERS: [&[u8]; 5] = [b"hlen", b"scard", b"zcard", b"llen", b"xlen"];
 
-/// A command, the words after its key, and the number of parts of the reply that belong together.
+/// A command, the arguments after its key, and the number of parts of the reply that belong together.
 type Reader = (&'static [u8], &'static [&'static [u8]], usize);
 
 /// The commands that read all content of a type.

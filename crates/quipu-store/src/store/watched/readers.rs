@@ -136,8 +136,8 @@ mod tests {
     use crate::{FORMAT, Receipt, Replies, Store};
 
     fn call(store: &mut Store, line: &str) {
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&words, &mut Replies::default());
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        store.execute(&args, &mut Replies::default());
     }
 
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.

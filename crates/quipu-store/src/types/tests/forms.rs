@@ -29,9 +29,9 @@ impl Cluster {
         Self { stores, logs: vec![Vec::new(); SITES], read: Default::default(), has_tables }
     }
 
-    fn call(&mut self, site: usize, words: &[&[u8]]) -> Reply {
+    fn call(&mut self, site: usize, args: &[&[u8]]) -> Reply {
         let mut replies = Replies::default();
-        self.stores[site].execute(words, &mut replies);
+        self.stores[site].execute(args, &mut replies);
         self.settle(site);
         sorted(replies.take().remove(0))
     }
@@ -136,7 +136,7 @@ fn command(rng: &mut fastrand::Rng) -> Vec<Vec<u8>> {
             format!("ZADD z{key} {}", pairs.join(" "))
         }
     };
-    line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
+    line.split(' ').map(|arg| arg.as_bytes().to_vec()).collect()
 }
 
 #[test]
@@ -172,10 +172,10 @@ fn blocks_do_what_tables_do() {
                     })
                 }
                 _ => {
-                    let words = command(&mut rng);
-                    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-                    story.push(format!("s{site}: {}", String::from_utf8_lossy(&words.join(&b' '))));
-                    both.each_mut().map(|cluster| cluster.call(site, &words))
+                    let args = command(&mut rng);
+                    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+                    story.push(format!("s{site}: {}", String::from_utf8_lossy(&args.join(&b' '))));
+                    both.each_mut().map(|cluster| cluster.call(site, &args))
                 }
             };
             let story = || format!("seed {seed}\n{}", story.join("\n"));

@@ -37,9 +37,9 @@ impl Pair {
         (index, if self.rng.bool() || len == 0 { index.to_string() } else { format!("-{}", len - index) })
     }
 
-    fn expect(&mut self, words: &[&[u8]], reply: &Reply) {
-        let line = words.iter().map(|word| String::from_utf8_lossy(word)).collect::<Vec<_>>().join(" ");
-        assert_eq!(&call(&mut self.store, words), reply, "{line}");
+    fn expect(&mut self, args: &[&[u8]], reply: &Reply) {
+        let line = args.iter().map(|arg| String::from_utf8_lossy(arg)).collect::<Vec<_>>().join(" ");
+        assert_eq!(&call(&mut self.store, args), reply, "{line}");
     }
 
     fn push(&mut self, most: usize) {
@@ -52,8 +52,8 @@ impl Pair {
             self.list.extend(values.iter().cloned());
         }
         let name: &[u8] = if is_head { b"LPUSH" } else { b"RPUSH" };
-        let words: Vec<&[u8]> = [name, b"l"].into_iter().chain(values.iter().map(Vec::as_slice)).collect();
-        self.expect(&words, &integer(self.list.len()));
+        let args: Vec<&[u8]> = [name, b"l"].into_iter().chain(values.iter().map(Vec::as_slice)).collect();
+        self.expect(&args, &integer(self.list.len()));
     }
 
     fn pop(&mut self) {
@@ -115,8 +115,8 @@ impl Pair {
                 if from < self.list.len() / 4 && until > self.list.len() / 2 {
                     self.list.truncate(until + 1);
                     self.list.drain(..from);
-                    let words: [&[u8]; 4] = [b"LTRIM", b"l", first.as_bytes(), last.as_bytes()];
-                    self.expect(&words, &Reply::Status("OK".into()));
+                    let args: [&[u8]; 4] = [b"LTRIM", b"l", first.as_bytes(), last.as_bytes()];
+                    self.expect(&args, &Reply::Status("OK".into()));
                 }
             }
             9 => {

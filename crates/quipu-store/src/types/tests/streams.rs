@@ -300,16 +300,16 @@ fn a_waiting_reader_begins_after_what_is_there() {
     say(&mut paris, "XADD x * f early");
     say(&mut tokyo, "XADD x * f late");
     let command = crate::Command::find(b"xread").unwrap();
-    let words = tokyo.with_places(command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"]).unwrap();
-    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-    let wanted = tokyo.wanted(command, &words).remove(0).1;
+    let args = tokyo.with_places(command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"]).unwrap();
+    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+    let wanted = tokyo.wanted(command, &args).remove(0).1;
     assert!(!tokyo.offers(b"x", &wanted));
     for frame in paris.take_frames() {
         assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
     }
     assert!(tokyo.offers(b"x", &wanted));
     let mut replies = Replies::default();
-    tokyo.run(command, &words, &mut replies);
+    tokyo.run(command, &args, &mut replies);
     let streams = parts(replies.take().remove(0));
     let found = ids(parts(streams.into_iter().next().unwrap()).swap_remove(1));
     assert!(found.len() == 1 && found[0].starts_with("1000-"), "{found:?}");

@@ -140,8 +140,8 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     let store = &mut sites.stores[0];
     store.set_time(BEGIN + 30_000);
     let mut call = |line: &str| {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&words, &mut Replies::default());
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        store.execute(&args, &mut Replies::default());
     };
     for line in ["SADD new x", "EXPIRE new 5", "SADD old y"] {
         call(line);
@@ -269,8 +269,8 @@ fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_
         [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("paris"), incarnation), 7));
     for (seconds, line) in [(0, "SET k v PX 1000"), (5, "SET other v")] {
         first.set_time(BEGIN + 1000 * seconds);
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        first.execute(&words, &mut Replies::default());
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        first.execute(&args, &mut Replies::default());
         for frame in first.take_frames() {
             second.receive(&frame.bytes).unwrap();
         }
@@ -285,8 +285,8 @@ fn a_call_gives_up_if_too_many_deadlines_are_not_known_everywhere() {
     store.write_format(FORMAT);
     store.set_time(BEGIN);
     let set = |store: &mut Store, key: &str, seconds: &str| {
-        let words = ["SET", key, "v", "EX", seconds].map(str::as_bytes);
-        store.execute(&words, &mut Replies::default());
+        let args = ["SET", key, "v", "EX", seconds].map(str::as_bytes);
+        store.execute(&args, &mut Replies::default());
         store.take_frames().for_each(drop);
     };
     set(&mut store, "known", "9");

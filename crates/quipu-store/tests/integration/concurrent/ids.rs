@@ -54,8 +54,8 @@ fn an_id_belongs_to_one_counter_and_one_number() {
     sites.call(0, "SADD set x");
     let mut ask = |line: &str| {
         let mut replies = Replies::default();
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&words, &mut replies);
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        sites.stores[0].execute(&args, &mut replies);
         show(&replies.take()[0])
     };
     for (line, reply) in [

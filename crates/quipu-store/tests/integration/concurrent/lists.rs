@@ -143,8 +143,8 @@ fn lists_need_the_newest_release_at_every_site() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
     for line in ["LPUSH l a", "RPUSH l a b"] {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&words, &mut replies);
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        sites.stores[0].execute(&args, &mut replies);
         let text = "ERR some sites of the cluster run an older Quipu, which has no lists";
         assert_eq!(show(&replies.take()[0]), text, "{line}");
     }

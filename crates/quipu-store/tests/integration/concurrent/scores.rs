@@ -84,8 +84,8 @@ fn sorted_sets_need_the_newest_release_at_every_site() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
     for line in ["ZADD z 1 a", "ZINCRBY z 1 a", "ZUNIONSTORE z 1 y", "ZRANGESTORE z y 0 1"] {
-        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&words, &mut replies);
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        sites.stores[0].execute(&args, &mut replies);
         let text = "ERR some sites of the cluster run an older Quipu, which has no sorted sets";
         assert_eq!(show(&replies.take()[0]), text, "{line}");
     }

@@ -121,9 +121,9 @@ fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
 #[test]
 fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
     let mut sites = shops();
-    for words in [["RENAME", "k", "j"], ["RENAMENX", "k", "j"], ["MOVE", "k", "1"]] {
+    for args in [["RENAME", "k", "j"], ["RENAMENX", "k", "j"], ["MOVE", "k", "1"]] {
         let mut replies = Replies::default();
-        sites.stores[1].execute(&words.map(str::as_bytes), &mut replies);
+        sites.stores[1].execute(&args.map(str::as_bytes), &mut replies);
         assert!(matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units")));
     }
     sites.call(0, "RENAME k j");

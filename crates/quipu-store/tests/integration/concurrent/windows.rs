@@ -111,9 +111,9 @@ fn another_hash_is_no_window() {
     for (key, field) in [("user", "name"), ("ids", "42")] {
         sites.call(0, &format!("HSET {key} {field} 1"));
         for line in [format!("QUIPU.WINDOW ADD {key} 1"), format!("QUIPU.WINDOW COUNT {key}")] {
-            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let mut replies = Replies::default();
-            sites.stores[0].execute(&words, &mut replies);
+            sites.stores[0].execute(&args, &mut replies);
             assert!(matches!(replies.take()[..], [Reply::Error(_)]), "{line}");
         }
         assert_eq!(sites.call(0, &format!("TTL {key}")), Reply::Integer(-1));

@@ -55,11 +55,11 @@ impl Sites {
 
     /// Passes the command to `measured`, and then the application of its changes. Returns true if there are any.
     pub(super) fn measure(&mut self, line: &str, run: usize, measured: &mut dyn FnMut(Work<'_>)) -> bool {
-        let words = self.words(line, run);
-        let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+        let args = self.args(line, run);
+        let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let ([here, there], mut replies, mut frames) = (&mut self.stores, Replies::default(), Vec::new());
         measured(&mut || {
-            here.execute(&words, &mut replies);
+            here.execute(&args, &mut replies);
             frames.extend(here.take_frames());
         });
         measured(&mut || receive(there, &frames));
@@ -71,11 +71,10 @@ impl Sites {
     fn repeat(&mut self, site: usize, line: &str, run: usize) {
         let counted = line.strip_prefix('{').and_then(|rest| rest.split_once("} "));
         let (count, line) = counted.map_or((1, line), |(count, line)| (self.count(count), line));
-        let (words, mut replies) = (self.words(line, run), Replies::default());
+        let (args, mut replies) = (self.args(line, run), Replies::default());
         for number in 1..=count {
-            let words: Vec<_> =
-                words.iter().map(|word| numbered(word, counted.map(|_| number), site)).collect();
-            self.stores[site].execute(&words.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut replies);
+            let args: Vec<_> = args.iter().map(|arg| numbered(arg, counted.map(|_| number), site)).collect();
+            self.stores[site].execute(&args.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut replies);
         }
         self.check(line, replies);
     }
@@ -98,8 +97,8 @@ impl Sites {
         }
     }
 
-    /// Returns the words of a line, with its variables and repetitions.
-    fn words(&self, line: &str, run: usize) -> Vec<Vec<u8>> {
+    /// Returns the arguments of a line, with its variables and repetitions.
+    fn args(&self, line: &str, run: usize) -> Vec<Vec<u8>> {
         let (size, shorter) = self.sizes;
         let variables = [
             ("$N", size),
@@ -113,29 +112,29 @@ impl Sites {
             .iter()
             .fold(line.to_owned(), |line, (name, value)| line.replace(name, &value.to_string()));
         let split = |text: &str| -> Vec<Vec<u8>> {
-            let word = |word: &str| if word == "$REPLY" { self.last.clone() } else { word.into() };
-            text.split_whitespace().map(word).collect()
+            let arg = |arg: &str| if arg == "$REPLY" { self.last.clone() } else { arg.into() };
+            text.split_whitespace().map(arg).collect()
         };
         let mut parts = line.split('{');
-        let mut words = split(parts.next().unwrap());
+        let mut args = split(parts.next().unwrap());
         for part in parts {
             let ((count, repeated), after) =
                 part.split_once('}').map(|(inner, after)| (inner.split_at(1), after)).unwrap();
             let repeated = split(repeated);
             for number in 1..=self.count(count) {
-                words.extend(repeated.iter().map(|word| numbered(word, Some(number), 0)));
+                args.extend(repeated.iter().map(|arg| numbered(arg, Some(number), 0)));
             }
-            words.extend(split(after));
+            args.extend(split(after));
         }
-        words
+        args
     }
 }
 
 /// Replaces `#` with the number of a repetition, and `@` with that of a site.
-fn numbered(word: &[u8], number: Option<usize>, site: usize) -> Vec<u8> {
-    let Some(number) = number else { return word.to_vec() };
-    let mut result = Vec::with_capacity(word.len() + 8);
-    for byte in word {
+fn numbered(arg: &[u8], number: Option<usize>, site: usize) -> Vec<u8> {
+    let Some(number) = number else { return arg.to_vec() };
+    let mut result = Vec::with_capacity(arg.len() + 8);
+    for byte in arg {
         match byte {
             b'#' => result.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
             b'@' => result.extend_from_slice(itoa::Buffer::new().format(site).as_bytes()),
