@@ -40,4 +40,4 @@ pub use sketch::{REGISTERS, hash_for_sketch, read_sketch, write_sketch};
 pub use stream::{Group, Id, Pending, Stream};
 pub use text::{put_number, put_text};
 pub use value::{Texts, VALKEY, Value, mark};
-pub use write::{Writer, put_database, put_deadline, put_library};
+pub use write::{Writer, put_database, put_expiry, put_library};

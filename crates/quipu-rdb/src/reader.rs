@@ -21,8 +21,8 @@ pub(crate) mod code {
     pub(crate) const FREQUENCY: u8 = 249;
     pub(crate) const NOTE: u8 = 250;
     pub(crate) const SIZES: u8 = 251;
-    pub(crate) const DEADLINE: u8 = 252;
-    pub(crate) const DEADLINE_IN_SECONDS: u8 = 253;
+    pub(crate) const EXPIRY: u8 = 252;
+    pub(crate) const EXPIRY_IN_SECONDS: u8 = 253;
     pub(crate) const DATABASE: u8 = 254;
     pub(crate) const END: u8 = 255;
 }
@@ -52,11 +52,11 @@ pub struct Piece {
     /// The key.
     pub key: Vec<u8>,
     /// The time at which the key expires, in milliseconds since 1970.
-    pub deadline: Option<u64>,
+    pub expiry: Option<u64>,
     /// The content of a dump: see [`Value::read`](crate::Value::read).
     pub content: Vec<u8>,
-    /// True if the fields of the hash have deadlines of their own.
-    pub has_field_deadlines: bool,
+    /// True if the fields of the hash have expiries of their own.
+    pub has_field_expiries: bool,
     /// True if the stream has IDs with which it deduplicates `XADD`.
     pub has_producers: bool,
     /// True if the value has had earlier pieces.
@@ -148,9 +148,9 @@ impl<R: Read> Reader<R> {
             match self.input.array()? {
                 [code::END] => return self.end().map(|()| None),
                 [code::DATABASE] => self.next.database = self.input.number()?,
-                [code::DEADLINE] => self.next.deadline = Some(u64::from_le_bytes(self.input.array()?)),
-                [code::DEADLINE_IN_SECONDS] => {
-                    self.next.deadline = Some(u64::from(u32::from_le_bytes(self.input.array()?)) * 1000);
+                [code::EXPIRY] => self.next.expiry = Some(u64::from_le_bytes(self.input.array()?)),
+                [code::EXPIRY_IN_SECONDS] => {
+                    self.next.expiry = Some(u64::from(u32::from_le_bytes(self.input.array()?)) * 1000);
                 }
                 [code::SIZES] => self.skip(&[Number, Number])?,
                 [code::SLOT] => self.skip(&[Number, Number, Number])?,
@@ -201,7 +201,7 @@ impl<R: Read> Reader<R> {
             mark::SCORES => (0, &[Text, Bytes(8)]),
             mark::LIST_OF_LISTPACKS => (0, &[Number, Text]),
             mark::HASH_OF_VALKEY if self.version >= VALKEY => (0, &[Text, Text, Bytes(8)]),
-            mark::HASH_WITH_DEADLINES => (8, &[Number, Text, Text]),
+            mark::HASH_WITH_EXPIRIES => (8, &[Number, Text, Text]),
             _ => return self.read_whole(kind, place),
         };
         let head = self.input.take(head)?.to_vec();
@@ -234,7 +234,7 @@ impl<R: Read> Reader<R> {
             | mark::HASH_AS_LISTPACK
             | mark::SCORES_AS_LISTPACK
             | mark::SET_AS_LISTPACK => self.skip(&[Text])?,
-            mark::HASH_WITH_DEADLINES_AS_LISTPACK => self.skip(&[Bytes(8), Text])?,
+            mark::HASH_WITH_EXPIRIES_AS_LISTPACK => self.skip(&[Bytes(8), Text])?,
             mark::STREAM | mark::STREAM_2 | mark::STREAM_3 | mark::STREAM_4 | mark::STREAM_5 => {
                 self.skip_stream(kind)?;
             }
@@ -254,19 +254,18 @@ impl<R: Read> Reader<R> {
     }
 
     fn piece(&mut self, content: Vec<u8>) -> Item {
-        let has_field_deadlines =
-            [mark::HASH_OF_VALKEY, mark::HASH_WITH_DEADLINES, mark::HASH_WITH_DEADLINES_AS_LISTPACK]
+        let has_field_expiries =
+            [mark::HASH_OF_VALKEY, mark::HASH_WITH_EXPIRIES, mark::HASH_WITH_EXPIRIES_AS_LISTPACK]
                 .contains(&content[0]);
-        let piece =
-            Piece { content, has_field_deadlines, has_more: self.open.is_some(), ..self.next.clone() };
+        let piece = Piece { content, has_field_expiries, has_more: self.open.is_some(), ..self.next.clone() };
         if !piece.has_more {
-            self.next.deadline = None;
+            self.next.expiry = None;
         }
         Item::Value(piece)
     }
 
     fn foreign(&mut self, kind: String) -> Item {
-        self.next.deadline = None;
+        self.next.expiry = None;
         Item::Foreign { key: Some((self.next.database, std::mem::take(&mut self.next.key))), kind }
     }
 

@@ -42,12 +42,12 @@ pub mod mark {
     pub const SET_AS_LISTPACK: u8 = 20;
     /// The same, and consumers have two times.
     pub const STREAM_3: u8 = 21;
-    /// A hash of Valkey, each field with its deadline.
+    /// A hash of Valkey, each field with its expiry.
     pub const HASH_OF_VALKEY: u8 = 22;
-    /// A hash of Redis, each field after its deadline.
-    pub const HASH_WITH_DEADLINES: u8 = 24;
+    /// A hash of Redis, each field after its expiry.
+    pub const HASH_WITH_EXPIRIES: u8 = 24;
     /// The same for a small hash.
-    pub const HASH_WITH_DEADLINES_AS_LISTPACK: u8 = 25;
+    pub const HASH_WITH_EXPIRIES_AS_LISTPACK: u8 = 25;
     /// The same, with the ids that producers have given.
     pub const STREAM_4: u8 = 26;
     /// The same, with the entries that consumers have given back.
@@ -114,7 +114,7 @@ pub enum Value {
     List(Texts),
     /// The members of a set.
     Set(Texts),
-    /// The fields of a hash, each before its value. Deadlines of fields are left out.
+    /// The fields of a hash, each before its value. Expiries of fields are left out.
     Hash(Texts),
     /// The members of a sorted set, and their scores.
     Scores(Texts, Vec<f64>),
@@ -146,17 +146,17 @@ impl Value {
             mark::HASH_OF_VALKEY if version >= VALKEY => {
                 fields_that_live(&mut rest, now, |rest| {
                     let (name, value) = (rest.text()?, rest.text()?);
-                    // -1 stands for no deadline.
-                    let deadline = u64::try_from(i64::from_le_bytes(rest.array()?)).unwrap_or(0);
-                    Some((deadline, name, value))
+                    // -1 stands for no expiry.
+                    let expiry = u64::try_from(i64::from_le_bytes(rest.array()?)).unwrap_or(0);
+                    Some((expiry, name, value))
                 })?
             }
-            mark::HASH_WITH_DEADLINES => {
+            mark::HASH_WITH_EXPIRIES => {
                 let first = u64::from_le_bytes(rest.array()?);
                 fields_that_live(&mut rest, now, |rest| {
                     let after = rest.number()?;
-                    let deadline = if after == 0 { 0 } else { first.saturating_add(after - 1) };
-                    Some((deadline, rest.text()?, rest.text()?))
+                    let expiry = if after == 0 { 0 } else { first.saturating_add(after - 1) };
+                    Some((expiry, rest.text()?, rest.text()?))
                 })?
             }
             mark::STREAM | mark::STREAM_2 | mark::STREAM_3 | mark::STREAM_4 | mark::STREAM_5 => {
@@ -193,7 +193,7 @@ fn nodes(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
     Some(texts)
 }
 
-/// Reads fields, each with its deadline or 0, and leaves out those that have expired.
+/// Reads fields, each with its expiry or 0, and leaves out those that have expired.
 fn fields_that_live<'a>(
     rest: &mut Cursor<'a>,
     now: u64,
@@ -201,8 +201,8 @@ fn fields_that_live<'a>(
 ) -> Option<Value> {
     let mut fields = Texts::default();
     for _ in 0..rest.count()? {
-        let (deadline, name, value) = read(rest)?;
-        if deadline == 0 || deadline > now {
+        let (expiry, name, value) = read(rest)?;
+        if expiry == 0 || expiry > now {
             fields.push(&name);
             fields.push(&value);
         }
@@ -212,8 +212,8 @@ fn fields_that_live<'a>(
 
 /// Reads a collection that is one pack.
 fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
-    if kind == mark::HASH_WITH_DEADLINES_AS_LISTPACK {
-        // The first deadline.
+    if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
+        // The first expiry.
         rest.take(8)?;
     }
     let pack = rest.text()?;
@@ -223,11 +223,11 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         _ => listpack(&pack)?,
     };
     let mut texts = Texts::default();
-    if kind == mark::HASH_WITH_DEADLINES_AS_LISTPACK {
+    if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
         let (fields, []) = elements.as_chunks() else { return None };
-        for [name, value, deadline] in fields {
-            let deadline = u64::try_from(deadline.integer()?).ok()?;
-            if deadline == 0 || deadline > now {
+        for [name, value, expiry] in fields {
+            let expiry = u64::try_from(expiry.integer()?).ok()?;
+            if expiry == 0 || expiry > now {
                 texts.push_element(*name);
                 texts.push_element(*value);
             }

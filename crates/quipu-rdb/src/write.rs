@@ -8,7 +8,7 @@ use crate::reader::code;
 use crate::stream::{Group, Id, Stream};
 use crate::text::{put_number, put_text};
 
-/// A writer of an RDB file. Between its keys, it has [databases](put_database), [deadlines](put_deadline) and
+/// A writer of an RDB file. Between its keys, it has [databases](put_database), [expiries](put_expiry) and
 /// [libraries](put_library). A key comes between the mark and the content of its value.
 pub struct Writer<W> {
     file: W,
@@ -50,9 +50,9 @@ pub fn put_database(bytes: &mut Vec<u8>, database: u64) {
 }
 
 /// Says when the next key expires, in milliseconds since 1970.
-pub fn put_deadline(bytes: &mut Vec<u8>, deadline: u64) {
-    bytes.push(code::DEADLINE);
-    bytes.extend(deadline.to_le_bytes());
+pub fn put_expiry(bytes: &mut Vec<u8>, expiry: u64) {
+    bytes.push(code::EXPIRY);
+    bytes.extend(expiry.to_le_bytes());
 }
 
 /// Adds the code of a library of functions.

@@ -69,7 +69,7 @@ fn the_files_of_all_versions_have_the_same_values() {
     for (name, file) in samples() {
         let values = read(&file).unwrap().into_iter().map(|(piece, value)| {
             let value = text(value.unwrap_or_else(|| panic!("{name}: {}", piece.key.escape_ascii())));
-            ((piece.database, String::from_utf8(piece.key).unwrap()), (piece.deadline, value))
+            ((piece.database, String::from_utf8(piece.key).unwrap()), (piece.expiry, value))
         });
         let mut values: BTreeMap<_, _> = values.collect();
         for key in ["fields", "fields:large"] {

@@ -21,7 +21,7 @@ const LETTERS: &str = "g$lshzxetdnKEm";
 const GROUPS: [&str; 5] =
     ["xgroup-create", "xgroup-setid", "xgroup-destroy", "xgroup-createconsumer", "xgroup-delconsumer"];
 
-/// The replies of `PEXPIRETIME` for a missing key, and for a key without a deadline.
+/// The replies of `PEXPIRETIME` for a missing key, and for a key without an expiry.
 const MISSING: i64 = -2;
 const NEVER: i64 = -1;
 
@@ -54,7 +54,7 @@ impl Events {
 pub(crate) struct Before {
     keys: Vec<Key>,
     /// True for `SET` with `KEEPTTL`.
-    keeps_deadline: bool,
+    keeps_expiry: bool,
 }
 
 struct Key {
@@ -89,13 +89,13 @@ impl Server {
             counts: self.site.store.stream_counts(&name),
             name,
         };
-        let keeps_deadline = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"keepttl"));
+        let keeps_expiry = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"keepttl"));
         let mut keys: Vec<_> = names.into_iter().enumerate().map(key).collect();
         if ["lmove", "rpoplpush"].contains(&without_waiting(command)) {
             // Redis reports the destination first.
             keys.reverse();
         }
-        Before { keys, keeps_deadline }
+        Before { keys, keeps_expiry }
     }
 
     /// Publishes the events of a command that has run.
@@ -106,13 +106,13 @@ impl Server {
             if !is_changed {
                 continue;
             }
-            let deadline = self.deadline_of(&name);
-            if !was_there && deadline != MISSING {
+            let expiry = self.expiry_of(&name);
+            if !was_there && expiry != MISSING {
                 self.notify('n', "new", &name);
             }
             // A stored result that is empty only removes the key.
-            let own = event
-                .filter(|(_, event)| deadline != MISSING || !event.ends_with("store") && *event != "set");
+            let own =
+                event.filter(|(_, event)| expiry != MISSING || !event.ends_with("store") && *event != "set");
             if let Some((class, event)) = own {
                 self.notify(class, event, &name);
             }
@@ -123,12 +123,12 @@ impl Server {
             if consumers > counts.1 && matches!(own, Some(('-', _))) {
                 self.notify('t', "xgroup-createconsumer", &name);
             }
-            match (own, deadline) {
+            match (own, expiry) {
                 (Some(('g', _)), _) => {}
                 (_, MISSING) if was_there => self.notify('g', "del", &name),
                 (None, NEVER) => self.notify('g', "persist", &name),
                 (None, 0..) => self.notify('g', "expire", &name),
-                (Some((_, "set")), 0..) if !before.keeps_deadline => self.notify('g', "expire", &name),
+                (Some((_, "set")), 0..) if !before.keeps_expiry => self.notify('g', "expire", &name),
                 _ => {}
             }
         }
@@ -203,12 +203,12 @@ impl Server {
         }
     }
 
-    /// Returns the deadline of a key, [`NEVER`] or [`MISSING`].
-    fn deadline_of(&mut self, key: &[u8]) -> i64 {
+    /// Returns the expiry of a key, [`NEVER`] or [`MISSING`].
+    fn expiry_of(&mut self, key: &[u8]) -> i64 {
         let mut replies = Replies::default();
         self.site.store.execute(&[b"PEXPIRETIME", key], &mut replies);
         match replies.take().pop() {
-            Some(Reply::Integer(deadline)) => deadline,
+            Some(Reply::Integer(expiry)) => expiry,
             _ => MISSING,
         }
     }

@@ -200,7 +200,7 @@ mod tests {
     use quipu_store::{FORMAT, RESERVED, Replies, keys_of};
 
     #[test]
-    fn an_expired_key_stays_until_all_members_know_its_deadline_and_have_passed_it() {
+    fn an_expired_key_stays_until_all_members_know_its_expiry_and_have_passed_it() {
         let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
@@ -221,10 +221,10 @@ mod tests {
             }
             (paris.store.expired(0, wall).len(), paris.store.version())
         };
-        // Tokyo's clock has passed the deadline, but a client there could still prolong it.
+        // Tokyo's clock has passed the expiry, but a client there could still prolong it.
         let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
         assert_eq!(expired, 1);
-        // Tokyo knows the deadline, but its clock is set back, so clients there still see the key.
+        // Tokyo knows the expiry, but its clock is set back, so clients there still see the key.
         assert_eq!(expired_after(&version, 5500, 1050).0, 1);
         assert_eq!(expired_after(&version, 6000, 6000).0, 0);
     }

@@ -18,7 +18,7 @@ pub enum Message<'a> {
         /// The encoded version.
         #[serde(borrow)]
         version: &'a Bytes,
-        /// The wall clock, up to which the site has hidden keys with a deadline.
+        /// The wall clock, up to which the site has hidden keys with an expiry.
         time: u64,
         /// The steady clock.
         sent: u64,

@@ -50,7 +50,7 @@ pub struct Peer {
     heard: u64,
     /// The site's steady clock in the latest report that has arrived over this link.
     pub(crate) arrived: u64,
-    /// The site's clock. The site has hidden all keys with a deadline up to this time.
+    /// The site's clock. The site has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The site's version at that time.
     pub(crate) version: VersionVector,
@@ -452,7 +452,7 @@ impl Site {
 
     fn hear(&mut self, name: NodeName, report: &Report, now: Now, out: &mut Vec<Effect>) {
         self.note_report(name, report.incarnation, &report.version);
-        // Until all of the version is known here, a longer deadline that was set before this time may be missing.
+        // Until all of the version is known here, a longer expiry that was set before this time may be missing.
         let is_level = self.store.knows(&report.version);
         let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));
         let wall = self.store.now();

@@ -24,15 +24,15 @@ pub(crate) enum Change<'a> {
     },
     /// The author drops its part of a sketch, which others have removed.
     DropOwn { key: &'a Bytes },
-    /// Writes a value in place of everything that the author had seen under the key or field. Unless `keeps_deadline` is
-    /// set, the key then has no deadline.
+    /// Writes a value in place of everything that the author had seen under the key or field. Unless `keeps_expiry` is
+    /// set, the key then has no expiry.
     Write {
         #[serde(borrow)]
         at: Target<'a>,
         /// The author's wall clock in milliseconds.
         time: u64,
         value: &'a Bytes,
-        keeps_deadline: bool,
+        keeps_expiry: bool,
         seen: SeenSums<'a>,
     },
     /// Removes everything that the author had seen under the key or field.
@@ -53,8 +53,8 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         members: Vec<&'a Bytes>,
     },
-    /// Hides the key from `deadline` on, in milliseconds since 1970. `u64::MAX` means never.
-    Expire { key: &'a Bytes, deadline: u64 },
+    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
+    Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's part of a sketch.
     Sketch { key: &'a Bytes, registers: &'a Bytes },
     /// Replaces the steps of earlier incarnations of the author's site by their sum. `last` is one of these steps, and had seen
@@ -73,7 +73,7 @@ pub(crate) enum Change<'a> {
         change: AnyChange<'a>,
     },
     /// Writes a value that begins as an earlier one and then has these bytes from `from` on. It replaces everything that the
-    /// author had seen under the key, except the deadline. Format 5.
+    /// author had seen under the key, except the expiry. Format 5.
     Patch {
         key: &'a Bytes,
         base: Base,
@@ -86,12 +86,12 @@ pub(crate) enum Change<'a> {
     },
     /// Writes out the value that an earlier patch has made, for sites that could not apply it. Format 5.
     Value { key: &'a Bytes, of: (ReplicaId, u64), value: &'a Bytes },
-    /// Hides the values that were written before `until`, and replaces the deadlines that the author had seen, except those
-    /// at the times in `keeps`. `since` is the time since which the author's deadlines have kept the key alive. If that is not
-    /// before `until`, this is a mark: the author writes to a key after its deadline.
-    Deadline { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
+    /// Hides the values that were written before `until`, and replaces the expiries that the author had seen, except those
+    /// at the times in `keeps`. `since` is the time since which the author's expiries have kept the key alive. If that is not
+    /// before `until`, this is a mark: the author writes to a key after its expiry.
+    Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
     /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
-    /// deadlines that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `steps` are the
+    /// expiries that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `steps` are the
     /// removed steps of other incarnations.
     Free {
         key: &'a Bytes,
@@ -196,7 +196,7 @@ impl Change<'_> {
             Self::Part { .. }
                 | Self::Patch { .. }
                 | Self::Value { .. }
-                | Self::Deadline { .. }
+                | Self::Expiry { .. }
                 | Self::Free { .. }
                 | Self::Flush
                 | Self::Home { .. }
@@ -209,7 +209,7 @@ impl Change<'_> {
         }
     }
 
-    /// Returns true if the change can add a value. Removals and deadlines add none.
+    /// Returns true if the change can add a value. Removals and expiries add none.
     pub(crate) fn writes(&self) -> bool {
         use Change::{Add, Part, Patch, Sketch, Step, Write};
         match self {
@@ -240,12 +240,12 @@ impl Change<'_> {
         }
     }
 
-    /// Returns true if the change can change the deadlines of its key.
-    pub(crate) const fn is_of_deadlines(&self) -> bool {
+    /// Returns true if the change can change the expiries of its key.
+    pub(crate) const fn is_of_expiries(&self) -> bool {
         match self {
-            Self::Write { at, keeps_deadline, .. } => at.field.is_none() && !*keeps_deadline,
+            Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
             Self::Clear { at, .. } => at.field.is_none(),
-            Self::Expire { .. } | Self::Deadline { .. } | Self::Free { .. } => true,
+            Self::Expire { .. } | Self::Expiry { .. } | Self::Free { .. } => true,
             _ => false,
         }
     }
@@ -270,7 +270,7 @@ impl Change<'_> {
             | Self::Patch { key, .. }
             | Self::Value { key, .. }
             | Self::Part { key, .. }
-            | Self::Deadline { key, .. }
+            | Self::Expiry { key, .. }
             | Self::Free { key, .. }
             | Self::Bit { key, .. } => key,
             Self::Flush => &[],

@@ -9,14 +9,14 @@
 //! | everything else | 5 | an [`Object`] |
 //!
 //! A writer is one incarnation of a site, or all of its ended incarnations whose steps are folded. A counter needs an object if it has a
-//! written value, a deadline, a fraction, a removed part, or numbers beyond those of [`Packed`].
+//! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`Packed`].
 
 use std::any::Any;
 use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::change::Target;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::incarnations::{Incarnation, Incarnations};
 use crate::number::Number;
 use crate::object::{Copied, CopiedMore, Object, piece_of};
@@ -341,10 +341,10 @@ impl<'a> Content<'a> {
     }
 
     #[inline]
-    pub(crate) fn deadline(self) -> u64 {
+    pub(crate) fn expiry(self) -> u64 {
         match self {
             Self::Tallies(_) | Self::Hash(_) | Self::Set(_) | Self::Scores(_) | Self::List(_) => NEVER,
-            Self::Object(object) => object.deadline(),
+            Self::Object(object) => object.expiry(),
         }
     }
 
@@ -352,7 +352,7 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn touch(self, name: &[u8]) -> u64 {
         match self {
-            Self::Object(object) => object.deadline() ^ object.scalar.touch(),
+            Self::Object(object) => object.expiry() ^ object.scalar.touch(),
             Self::Hash(fields) => fields.table().and_then(|table| table.get(name)).map_or(0, Scalar::touch),
             Self::Set(members) => members.table().and_then(|table| table.find(name)).map_or(0, u64::from),
             _ => 0,

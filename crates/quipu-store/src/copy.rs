@@ -5,7 +5,7 @@
 //! least up to the version at which the last piece was taken. Until then its content does not match its version.
 //! Applying a change twice is harmless if all later changes follow.
 //!
-//! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when a deadline sets values aside or
+//! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when an expiry sets values aside or
 //! brings them back. The next piece then has the whole key, so that further moves cannot hold up the copy.
 
 mod merge;

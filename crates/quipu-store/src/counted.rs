@@ -8,7 +8,7 @@ use crate::scalar::Shown;
 use crate::types::{Ids, Typed};
 
 impl Object {
-    /// Returns the known ids. They are never hidden, even if they were set aside with the values of an earlier deadline.
+    /// Returns the known ids. They are never hidden, even if they were set aside with the values of an earlier expiry.
     pub(crate) fn ids(&self) -> Option<&Ids> {
         self.all_parts().find_map(Ids::of)
     }

@@ -119,7 +119,7 @@ impl Store {
         (self.databases.places().database_of(name), key_at(name))
     }
 
-    /// Returns the number of keys in a database that clients can see, and how many keys there have a deadline.
+    /// Returns the number of keys in a database that clients can see, and how many keys there have an expiry.
     pub fn keys_in(&self, database: usize) -> (usize, usize) {
         self.databases.places.get(database).map_or((0, 0), |place| self.keys_at(*place))
     }

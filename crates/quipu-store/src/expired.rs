@@ -1,16 +1,16 @@
-//! Values that a deadline hides while newer ones under the same key are shown.
+//! Values that an expiry hides while newer ones under the same key are shown.
 //!
 //! A key that has expired can get new values before all sites know that it has. The older ones are then set aside, so that
 //! reads and counts need not look at them. They stay until no site can have prolonged them. If one has, both parts are joined
 //! again.
 //!
-//! All values before one deadline are set aside: the last one that counts and after which a value was written. This depends
+//! All values before one expiry are set aside: the last one that counts and after which a value was written. This depends
 //! only on the known changes, and not on a clock.
 
 use serde_bytes::Bytes;
 
 use crate::change::{FreedSteps, Target};
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::object::Object;
 use crate::scalar::{Scalar, Steps};
@@ -19,14 +19,14 @@ use crate::types::{AnyPart, Fields, Members, Parts};
 /// Hidden values of a key.
 #[derive(Clone, Default)]
 pub(crate) struct Expired {
-    /// The deadline that hides them.
+    /// The expiry that hides them.
     pub(crate) until: u64,
-    /// The values, without deadlines.
+    /// The values, without expiries.
     pub(crate) content: Object,
 }
 
 impl Object {
-    /// Returns the deadline before which all values are set aside, or 0.
+    /// Returns the expiry before which all values are set aside, or 0.
     #[inline]
     pub(crate) fn hidden_until(&self) -> u64 {
         self.expired.as_ref().map_or(0, |expired| expired.until)
@@ -35,26 +35,26 @@ impl Object {
     /// Returns a time after which something can be left that no site needs any more, or 0: hidden values beside newer ones,
     /// or marks.
     pub(crate) fn remains(&self) -> u64 {
-        if self.expired.is_some() { self.hidden_until() } else { self.deadlines.first_mark() }
+        if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
     }
 
-    /// Returns the last deadline that has passed, or 0.
+    /// Returns the last expiry that has passed, or 0.
     pub(crate) fn passed(&self, now: u64) -> u64 {
-        self.deadlines.last(now).max(self.hidden_until())
+        self.expiries.last(now).max(self.hidden_until())
     }
 
-    /// Returns the passed deadlines that can still hide something, if `passed` is the last of them.
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
     pub(crate) fn kept(&self, passed: u64, incarnations: &Incarnations) -> Vec<u64> {
-        let written = self.deadlines.written(incarnations);
-        self.deadlines.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
+        let written = self.expiries.written(incarnations);
+        self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
     }
 
-    /// Sets the older values aside if the next value is written after a deadline.
+    /// Sets the older values aside if the next value is written after an expiry.
     pub(crate) fn begin(&mut self, dot: Dot, incarnations: &Incarnations, seed: u64) {
-        if self.deadlines.next(0) == NEVER {
+        if self.expiries.next(0) == NEVER {
             return;
         }
-        let until = self.deadlines.last(self.deadlines.written(incarnations).at(dot));
+        let until = self.expiries.last(self.expiries.written(incarnations).at(dot));
         if until > self.hidden_until() {
             let (scalar, parts) = (std::mem::take(&mut self.scalar), std::mem::take(&mut self.parts));
             let mut content = Self { scalar, parts, ..Self::default() };
@@ -66,12 +66,12 @@ impl Object {
         }
     }
 
-    /// Sets aside what belongs there after the deadlines have changed. Returns false if all values have stayed where they were.
+    /// Sets aside what belongs there after the expiries have changed. Returns false if all values have stayed where they were.
     pub(crate) fn arrange(&mut self, incarnations: &Incarnations, seed: u64) -> bool {
-        if self.expired.is_none() && self.deadlines.next(0) == NEVER {
+        if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
         }
-        let mut until = self.deadlines.last(self.deadlines.latest(incarnations));
+        let mut until = self.expiries.last(self.expiries.latest(incarnations));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
@@ -79,14 +79,14 @@ impl Object {
             self.join(expired.content, seed);
         }
         while until > 0 {
-            let written = self.deadlines.written(incarnations);
+            let written = self.expiries.written(incarnations);
             let content = self.split_off(&|dot| written.at(dot) < until, seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
                 break;
             }
             self.join(content, seed);
-            until = self.deadlines.last(until - 1);
+            until = self.expiries.last(until - 1);
         }
         true
     }
@@ -94,7 +94,7 @@ impl Object {
     /// Returns the sum to which an incarnation's next step adds.
     pub(crate) fn own_steps(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Steps> {
         let steps = self.counter_at(at)?.steps_of(incarnation).cloned();
-        steps.filter(|steps| steps.last.number() > self.deadlines.mark_of(incarnation))
+        steps.filter(|steps| steps.last.number() > self.expiries.mark_of(incarnation))
     }
 
     /// Returns true if a change is part of the content for which `test` is true.
@@ -134,7 +134,7 @@ impl Object {
         change: impl FnOnce(&mut Scalar),
     ) {
         let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, seed, change) };
-        let (written, until) = (self.deadlines.written(incarnations), expired.until);
+        let (written, until) = (self.expiries.written(incarnations), expired.until);
         let mut old = Scalar::default();
         expired.content.with_scalar(at, seed, |scalar| old = std::mem::take(scalar));
         self.with_scalar(at, seed, |scalar| {
@@ -160,7 +160,7 @@ impl Object {
         change: impl FnOnce(&mut Parts),
     ) {
         let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
-        let (written, until) = (self.deadlines.written(incarnations), expired.until);
+        let (written, until) = (self.expiries.written(incarnations), expired.until);
         self.parts.join(std::mem::take(&mut expired.content.parts), seed);
         change(&mut self.parts);
         expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, seed);
@@ -176,7 +176,7 @@ impl Object {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
-            if self.deadlines.written(incarnations).at(author.dot) < expired.until {
+            if self.expiries.written(incarnations).at(author.dot) < expired.until {
                 std::mem::swap(&mut parts, &mut others);
             }
             remove_members(others, members, author);

@@ -65,7 +65,7 @@ pub(crate) struct Header {
     pub(crate) count: u64,
     /// Number of changes at the end that are encoded as [`Steps`].
     pub(crate) steps: u64,
-    /// The author's clock in milliseconds since 1970. The author has hidden all keys with a deadline up to this time.
+    /// The author's clock in milliseconds since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The latest change that the author had seen of each other incarnation, if it is newer than in the author's previous
     /// frame.

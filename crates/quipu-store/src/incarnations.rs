@@ -319,7 +319,7 @@ impl Incarnations {
 
     /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were forgotten less than a
     /// month ago, because they can return. Changes are left out if a clock has not reached their time: its site could still
-    /// set a deadline that hides a part of them.
+    /// set an expiry that hides a part of them.
     pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], now: u64) {
         let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
         if is_recent && self.settled.members == Some(others.len()) {

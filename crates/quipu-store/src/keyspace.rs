@@ -15,7 +15,7 @@ use crate::change::Change;
 use crate::commands::RESERVED;
 use crate::content::{Content, Contents, Short};
 use crate::databases::{DATABASES, place_of};
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::object::Object;
@@ -35,9 +35,9 @@ const COUNTED_MOST: usize = 1000;
 pub(crate) struct Count {
     /// Keys that have a value.
     alive: usize,
-    /// Keys that have a value and a deadline up to `counted`.
+    /// Keys that have a value and an expiry up to `counted`.
     hidden: usize,
-    /// Keys with a deadline.
+    /// Keys with an expiry.
     pub(crate) expiring: usize,
 }
 
@@ -58,13 +58,13 @@ pub(crate) struct Keyspace {
     /// The cells of the names at each place.
     cells: [Cells; DATABASES],
     now: u64,
-    /// The latest deadline that has passed, with its cell. Earlier than the time while many keys are still to be counted.
+    /// The latest expiry that has passed, with its cell. Earlier than the time while many keys are still to be counted.
     counted: (u64, u32),
-    /// The number of keys whose deadline has passed.
+    /// The number of keys whose expiry has passed.
     pub(crate) expired: u64,
-    /// The deadline and cell of each key that has a deadline.
-    deadlines: BTreeSet<(u64, u32)>,
-    /// The same for keys with newer values than those that the deadline hides, or with marks.
+    /// The expiry and cell of each key that has an expiry.
+    expiries: BTreeSet<(u64, u32)>,
+    /// The same for keys with newer values than those that the expiry hides, or with marks.
     mixed: BTreeSet<(u64, u32)>,
     counting: Counting,
     /// The cells of the counters whose latest steps by this site are not in a frame yet, with the sum before these steps.
@@ -90,7 +90,7 @@ impl Keyspace {
             now: 0,
             counted: (0, u32::MAX),
             expired: 0,
-            deadlines: BTreeSet::new(),
+            expiries: BTreeSet::new(),
             mixed: BTreeSet::new(),
             counting: Counting::default(),
             pending: Vec::new(),
@@ -119,7 +119,7 @@ impl Keyspace {
         &mut self.counts[usize::from(place_of(name))]
     }
 
-    /// Hides the keys whose deadline has passed.
+    /// Hides the keys whose expiry has passed.
     pub(crate) fn set_time(&mut self, now: u64) {
         if now < self.now {
             self.count_hidden(usize::MAX);
@@ -132,10 +132,10 @@ impl Keyspace {
         self.count_hidden(COUNTED_MOST);
     }
 
-    /// Counts at most `most` further keys whose deadline has passed.
+    /// Counts at most `most` further keys whose expiry has passed.
     pub(crate) fn count_hidden(&mut self, most: usize) {
         let (mut last, end) = (self.counted, (self.now, u32::MAX));
-        let mut due = self.deadlines.range((Bound::Excluded(last), Bound::Included(end)));
+        let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
         let (mut counts, mut expired) = (self.counts, 0);
         for next in due.by_ref().take(most) {
             if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
@@ -149,9 +149,9 @@ impl Keyspace {
         self.expired += expired;
     }
 
-    /// Returns the number of keys with a deadline.
+    /// Returns the number of keys with an expiry.
     pub(crate) fn expiring(&self) -> usize {
-        self.deadlines.len()
+        self.expiries.len()
     }
 
     /// Returns the secret seed of the hashes.
@@ -189,7 +189,7 @@ impl Keyspace {
     /// Returns the content of a key that has not expired at the time `now`.
     #[inline]
     pub(crate) fn get(&self, key: &[u8], now: u64) -> Option<Content<'_>> {
-        self.content(key).filter(|content| content.deadline() > now)
+        self.content(key).filter(|content| content.expiry() > now)
     }
 
     /// Finds the keys of the next commands. `args` are the first two arguments of each.
@@ -269,7 +269,7 @@ impl Keyspace {
             let has_cells = object.all_parts().any(|part| part.end() > 1);
             is_moved = object.apply(change, author, incarnations, seed) && has_cells && !object.is_empty();
             if author.dot.incarnation() != me {
-                // Without times, no deadline hides only a part of a key.
+                // Without times, no expiry hides only a part of a key.
                 let passed = if incarnations.latest_time() == 0 { 0 } else { object.passed(now) };
                 needs_care = object.has_leftovers(me, passed);
             }
@@ -330,7 +330,7 @@ impl Keyspace {
         Some(())
     }
 
-    /// Replaces a written string, if nothing else is under the key, not even a deadline. Returns false otherwise. `at` is the
+    /// Replaces a written string, if nothing else is under the key, not even an expiry. Returns false otherwise. `at` is the
     /// time of the write, and `since` that from which it keeps the key.
     #[inline]
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
@@ -339,28 +339,28 @@ impl Keyspace {
         object.is_some_and(|object| object.overwrite(value, dot, at, since))
     }
 
-    /// Changes the object at a cell, updates the number of live keys and the deadlines, and frees unused memory.
+    /// Changes the object at a cell, updates the number of live keys and the expiries, and frees unused memory.
     fn change(&mut self, cell: u32, change: impl FnOnce(&mut Object)) {
         let Some((name, short)) = self.table.entry_mut(cell) else { return };
         let place = usize::from(place_of(name));
         let mut object = self.contents.take(*short);
-        let (was_alive, deadline) = (object.kind().is_some(), object.deadline());
-        let was_hidden = was_alive && (deadline, cell) <= self.counted;
+        let (was_alive, expiry) = (object.kind().is_some(), object.expiry());
+        let was_hidden = was_alive && (expiry, cell) <= self.counted;
         let remains = object.remains();
         change(&mut object);
-        let (is_alive, new_deadline) = (object.kind().is_some(), object.deadline());
-        let is_hidden = is_alive && (new_deadline, cell) <= self.counted;
-        if (was_alive, was_hidden, deadline) != (is_alive, is_hidden, new_deadline) {
+        let (is_alive, new_expiry) = (object.kind().is_some(), object.expiry());
+        let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
+        if (was_alive, was_hidden, expiry) != (is_alive, is_hidden, new_expiry) {
             let count = &mut self.counts[place];
             count.alive = count.alive + usize::from(is_alive) - usize::from(was_alive);
             count.hidden = count.hidden + usize::from(is_hidden) - usize::from(was_hidden);
-            let (before, after) = (deadline != NEVER, new_deadline != NEVER);
+            let (before, after) = (expiry != NEVER, new_expiry != NEVER);
             count.expiring = count.expiring + usize::from(after) - usize::from(before);
         }
-        if deadline != new_deadline {
-            self.deadlines.remove(&(deadline, cell));
-            if new_deadline != NEVER {
-                self.deadlines.insert((new_deadline, cell));
+        if expiry != new_expiry {
+            self.expiries.remove(&(expiry, cell));
+            if new_expiry != NEVER {
+                self.expiries.insert((new_expiry, cell));
             }
         }
         if remains != object.remains() {
@@ -412,24 +412,24 @@ impl Keyspace {
         self.change(cell, change);
     }
 
-    /// Returns the keys with a value whose deadline is after `since` and not after `until`.
+    /// Returns the keys with a value whose expiry is after `since` and not after `until`.
     pub(crate) fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
-        let due = self.deadlines.range((since.saturating_add(1), 0)..=(until, u32::MAX));
+        let due = self.expiries.range((since.saturating_add(1), 0)..=(until, u32::MAX));
         let entries = due.filter_map(|(_, cell)| self.at(*cell));
         entries.filter(|(_, content)| content.is_alive()).map(|(name, _)| name)
     }
 
-    /// Returns the keys with a deadline up to `until`, in the order of their places, beginning after `after`. List 0 has
-    /// those that the deadline hides, and list 1 those with newer values.
+    /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`. List 0 has
+    /// those that the expiry hides, and list 1 those with newer values.
     pub(crate) fn hiding(
         &self,
         list: usize,
         after: (u64, u32),
         until: u64,
     ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
-        let list = if list == 0 { &self.deadlines } else { &self.mixed };
+        let list = if list == 0 { &self.expiries } else { &self.mixed };
         let places = list.range((Bound::Excluded(after), Bound::Unbounded));
-        places.take_while(move |(deadline, _)| *deadline <= until).filter_map(|place| {
+        places.take_while(move |(expiry, _)| *expiry <= until).filter_map(|place| {
             let (name, content) = self.at(place.1)?;
             Some((*place, name, content.object()?))
         })
@@ -438,7 +438,7 @@ impl Keyspace {
     /// Returns the cells of the keys that expire next, from a time in the future on.
     pub(crate) fn next_to_expire(&self, ahead: u64) -> impl Iterator<Item = u32> {
         let from = self.now.saturating_add(ahead).saturating_add(1);
-        self.deadlines.range((from, 0)..).map(|(_, cell)| *cell)
+        self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
     }
 
     /// Returns the allocated memory that the next keys will use.
@@ -446,22 +446,22 @@ impl Keyspace {
         self.table.spare() + self.contents.spare()
     }
 
-    /// Returns true if some key has a deadline, or values that one has hidden.
+    /// Returns true if some key has an expiry, or values that one has hidden.
     #[inline]
-    pub(crate) fn has_deadlines(&self) -> bool {
-        !self.deadlines.is_empty() || !self.mixed.is_empty()
+    pub(crate) fn has_expiries(&self) -> bool {
+        !self.expiries.is_empty() || !self.mixed.is_empty()
     }
 
-    /// Returns true if a deadline may hide a part of some key.
+    /// Returns true if an expiry may hide a part of some key.
     #[inline]
-    pub(crate) fn has_passed_deadlines(&self) -> bool {
-        !self.mixed.is_empty() || self.deadlines.first().is_some_and(|(deadline, _)| *deadline <= self.now)
+    pub(crate) fn has_passed_expiries(&self) -> bool {
+        !self.mixed.is_empty() || self.expiries.first().is_some_and(|(expiry, _)| *expiry <= self.now)
     }
 
-    /// Returns the first deadline of all keys, or [`NEVER`].
-    pub(crate) fn first_deadline(&self) -> u64 {
-        let first = self.deadlines.first().into_iter().chain(self.mixed.first());
-        first.map(|(deadline, _)| *deadline).min().unwrap_or(NEVER)
+    /// Returns the first expiry of all keys, or [`NEVER`].
+    pub(crate) fn first_expiry(&self) -> u64 {
+        let first = self.expiries.first().into_iter().chain(self.mixed.first());
+        first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
     }
 }
 

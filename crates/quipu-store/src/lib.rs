@@ -51,8 +51,8 @@
 //!   decimals. `incarnations.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
 //!   `order.rs`: the order of sorted sets. `remains.rs`: removed content whose memory is not free yet. `databases.rs`: the
 //!   names of keys in other databases than 0.
-//! - `deadlines.rs`: the deadlines of a key, and which of them count. `expired.rs`: values that a deadline hides while newer
-//!   ones are shown. `store/expiry.rs`: setting deadlines, and removing what they hide.
+//! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: values that an expiry hides while newer
+//!   ones are shown. `store/expiry.rs`: setting expiries, and removing what they hide.
 //! - `commands/replay.rs`, `store/replay.rs`: the commands of a Redis that is followed or imported.
 //! - `store/stock.rs`: stocks that are never oversold.
 //! - `store/eviction.rs`: removing keys when memory is full. `keyspace/uses.rs`: when they were last used.
@@ -75,8 +75,8 @@ mod content;
 mod copy;
 mod counted;
 mod databases;
-mod deadlines;
 mod expired;
+mod expiries;
 mod frame;
 mod incarnations;
 mod index;

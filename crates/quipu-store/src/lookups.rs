@@ -9,7 +9,7 @@ pub struct Lookups {
     pub found: u64,
     /// Keys that did not exist.
     pub missed: u64,
-    /// Keys whose deadline has passed.
+    /// Keys whose expiry has passed.
     pub expired: u64,
     /// Keys that were removed because memory was full.
     pub evicted: u64,
@@ -38,7 +38,7 @@ impl Store {
         self.keys.table().len()
     }
 
-    /// Returns the number of keys with a deadline.
+    /// Returns the number of keys with an expiry.
     pub fn expiring(&self) -> usize {
         self.keys.expiring()
     }

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::change::{Change, FieldSum, SeenSum, Target, known_sums};
-use crate::deadlines::{Deadline, Deadlines, NEVER};
 use crate::expired::Expired;
+use crate::expiries::{Expiries, Expiry, NEVER};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::remains::Remains;
 use crate::scalar::{Bits, Scalar, Tallies};
@@ -29,8 +29,8 @@ pub(crate) struct Object {
     pub(crate) scalar: Scalar,
     /// The other types.
     pub(crate) parts: Parts,
-    pub(crate) deadlines: Deadlines,
-    /// Values that a deadline hides while newer ones are shown.
+    pub(crate) expiries: Expiries,
+    /// Values that an expiry hides while newer ones are shown.
     pub(crate) expired: Option<Box<Expired>>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Copied<'a> {
     pub(crate) members: <Members as Part>::Copied<'a>,
     #[serde(borrow)]
     pub(crate) sketches: <Shares as Part>::Copied<'a>,
-    pub(crate) deadlines: Vec<(Dot, u64)>,
+    pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
 /// Further content of an object in a copy of format 5.
@@ -52,7 +52,7 @@ pub(crate) struct Copied<'a> {
 pub(crate) struct CopiedMore<'a> {
     #[serde(borrow)]
     pub(crate) parts: Vec<AnyCopy<'a>>,
-    /// The times at which the deadlines began, if they do not follow from the rest.
+    /// The times at which the expiries began, if they do not follow from the rest.
     pub(crate) sinces: Vec<u64>,
     /// The values that are set aside.
     #[serde(borrow)]
@@ -74,7 +74,7 @@ impl Object {
 
     /// Returns the compact form, if there is only a counter that has one.
     pub(crate) fn tallies(&self) -> Option<Tallies> {
-        let is_alone = self.deadlines.is_empty() && self.parts.is_empty() && self.expired.is_none();
+        let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
         if is_alone { self.scalar.tallies() } else { None }
     }
 
@@ -109,13 +109,13 @@ impl Object {
         }
     }
 
-    /// Returns the type of the only content, if there is neither a string nor a deadline.
+    /// Returns the type of the only content, if there is neither a string nor an expiry.
     pub(crate) fn only_part(&self) -> Option<Kind> {
-        let is_alone = self.scalar.is_empty() && self.deadlines.is_empty() && self.expired.is_none();
+        let is_alone = self.scalar.is_empty() && self.expiries.is_empty() && self.expired.is_none();
         if is_alone { self.parts.only() } else { None }
     }
 
-    /// Returns true if there is one written string, and nothing else except deadlines. Most keys are like that.
+    /// Returns true if there is one written string, and nothing else except expiries. Most keys are like that.
     #[inline]
     pub(crate) fn is_written_string(&self) -> bool {
         self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
@@ -123,22 +123,22 @@ impl Object {
 
     /// Returns true if there are neither values nor metadata.
     pub(crate) fn is_empty(&self) -> bool {
-        self.scalar.is_empty() && self.parts.is_empty() && self.deadlines.is_empty() && self.expired.is_none()
+        self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
     }
 
-    /// Returns the time from which the key is hidden, or [`NEVER`](crate::deadlines::NEVER).
+    /// Returns the time from which the key is hidden, or [`NEVER`](crate::expiries::NEVER).
     #[inline]
-    pub(crate) fn deadline(&self) -> u64 {
-        self.deadlines.next(self.hidden_until())
+    pub(crate) fn expiry(&self) -> u64 {
+        self.expiries.next(self.hidden_until())
     }
 
-    /// Returns true if only `me` can remove what is left: leftovers of a type, or a deadline after `passed` without a value.
+    /// Returns true if only `me` can remove what is left: leftovers of a type, or an expiry after `passed` without a value.
     pub(crate) fn has_leftovers(&self, me: Incarnation, passed: u64) -> bool {
-        let is_own = |deadline: &Deadline| deadline.dot.incarnation() == me && deadline.until > passed;
+        let is_own = |expiry: &Expiry| expiry.dot.incarnation() == me && expiry.until > passed;
         let expired = self.expired.as_ref();
         self.parts.iter().any(|part| part.has_leftovers(me))
             || expired.is_some_and(|expired| expired.content.has_leftovers(me, passed))
-            || (!self.has_value() && self.deadlines.iter().any(is_own))
+            || (!self.has_value() && self.expiries.iter().any(is_own))
     }
 
     /// Returns true if there is a value, even if readers do not see it because only other sites have it.
@@ -150,13 +150,13 @@ impl Object {
     #[cfg(test)]
     pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
         let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(incarnations))).collect();
-        let deadline =
-            |one: &Deadline| (incarnations.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
-        let mut deadlines: Vec<_> = self.deadlines.iter().map(deadline).collect();
-        deadlines.sort_unstable();
+        let expiry =
+            |one: &Expiry| (incarnations.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
+        let mut expiries: Vec<_> = self.expiries.iter().map(expiry).collect();
+        expiries.sort_unstable();
         let expired =
             self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(incarnations)));
-        format!("{} {parts:?} {deadlines:?} {expired:?}", self.scalar.dump(incarnations))
+        format!("{} {parts:?} {expiries:?} {expired:?}", self.scalar.dump(incarnations))
     }
 }
 
@@ -175,24 +175,24 @@ impl Object {
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, incarnations, seed);
-        self.apply_to_deadlines(change, author, incarnations);
+        self.apply_to_expiries(change, author, incarnations);
         self.tidy();
-        if change.is_of_deadlines() || self.expired.is_some() && !self.has_value() {
+        if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
             is_moved |= self.arrange(incarnations, seed);
         }
         is_moved
     }
 
-    /// Replaces a string without a deadline by a later one of this site. Returns false if there is anything else.
+    /// Replaces a string without an expiry by a later one of this site. Returns false if there is anything else.
     #[inline]
     pub(crate) fn overwrite(&mut self, value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
         if !self.is_written_string() {
             return false;
         }
-        let (Some(deadline), Some(write)) = (self.deadlines.never_mut(), self.scalar.whole_mut()) else {
+        let (Some(expiry), Some(write)) = (self.expiries.never_mut(), self.scalar.whole_mut()) else {
             return false;
         };
-        *deadline = Deadline { dot, since, until: NEVER };
+        *expiry = Expiry { dot, since, until: NEVER };
         (write.dot, write.at) = (dot, at);
         write.value.set(value);
         true
@@ -211,7 +211,7 @@ impl Object {
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
-                let mark = self.deadlines.mark_of(author.dot.incarnation());
+                let mark = self.expiries.mark_of(author.dot.incarnation());
                 self.change_scalar(at, context, |scalar| scalar.apply(change, author, incarnations, mark));
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
                     let sums = known_sums(seen, incarnations);
@@ -225,7 +225,7 @@ impl Object {
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Sketch { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
-                let mark = self.deadlines.mark_of(author.dot.incarnation());
+                let mark = self.expiries.mark_of(author.dot.incarnation());
                 self.change_parts(context, |parts| {
                     parts.get_mut::<Shares>(seed).add(author.dot, &registers, mark);
                 });
@@ -258,13 +258,13 @@ impl Object {
         match change {
             Change::Part { change, .. } => {
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
-                    let (key, mark) = (Target::key(&[]), self.deadlines.mark_of(author.dot.incarnation()));
+                    let (key, mark) = (Target::key(&[]), self.expiries.mark_of(author.dot.incarnation()));
                     let step =
                         |scalar: &mut Scalar| scalar.step(author.dot, total.clone(), &(*by).into(), mark);
                     self.change_scalar_dyn(&key, context, &step);
                 }
-                let around = (incarnations, self.deadlines.mark_of(author.dot.incarnation()));
-                let written = self.deadlines.written(incarnations);
+                let around = (incarnations, self.expiries.mark_of(author.dot.incarnation()));
+                let written = self.expiries.written(incarnations);
                 let until = self.hidden_until();
                 let is_old = |dot: Dot| written.at(dot) < until;
                 let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
@@ -314,25 +314,25 @@ impl Object {
         self.change_scalar(at, context, change);
     }
 
-    fn apply_to_deadlines(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
+    fn apply_to_expiries(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
         let dot = author.dot;
         match change {
-            // A concurrent deadline is for another value.
-            Change::Write { at, time, keeps_deadline: false, .. } if at.field.is_none() => {
+            // A concurrent expiry is for another value.
+            Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
                 let since = if incarnations.time(dot) == 0 { 0 } else { clock(*time) };
-                self.deadlines.clear(author, &[]);
-                self.deadlines.add(Deadline { dot, since, until: NEVER });
+                self.expiries.clear(author, &[]);
+                self.expiries.add(Expiry { dot, since, until: NEVER });
             }
-            Change::Clear { at, .. } if at.field.is_none() => self.deadlines.clear(author, &[]),
-            Change::Expire { deadline, .. } => {
-                self.deadlines.clear(author, &[]);
-                self.deadlines.add(Deadline { dot, since: incarnations.time(dot), until: *deadline });
+            Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
+            Change::Expire { expiry, .. } => {
+                self.expiries.clear(author, &[]);
+                self.expiries.add(Expiry { dot, since: incarnations.time(dot), until: *expiry });
             }
-            Change::Deadline { since, until, keeps, .. } => {
-                self.deadlines.clear(author, keeps);
-                self.deadlines.add(Deadline { dot, since: *since, until: *until });
+            Change::Expiry { since, until, keeps, .. } => {
+                self.expiries.clear(author, keeps);
+                self.expiries.add(Expiry { dot, since: *since, until: *until });
             }
-            Change::Free { keeps, .. } => self.deadlines.clear(author, keeps),
+            Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
             _ => {}
         }
     }
@@ -373,7 +373,7 @@ impl Object {
             fields: self.part::<Fields>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
             members: self.part::<Members>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
             sketches: self.part::<Shares>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
-            deadlines: rest.into_iter().flat_map(|all| all.deadlines.iter().map(untimed)).collect(),
+            expiries: rest.into_iter().flat_map(|all| all.expiries.iter().map(untimed)).collect(),
         }
     }
 
@@ -386,9 +386,9 @@ impl Object {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Sketch);
         let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
         let is_first = cells.start == 0;
-        let follows = |one: &Deadline| one.since == self.default_since(one.dot, incarnations);
-        let sinces = if is_first && !self.deadlines.iter().all(follows) {
-            self.deadlines.iter().map(|one| one.since).collect()
+        let follows = |one: &Expiry| one.since == self.default_since(one.dot, incarnations);
+        let sinces = if is_first && !self.expiries.iter().all(follows) {
+            self.expiries.iter().map(|one| one.since).collect()
         } else {
             Vec::new()
         };
@@ -411,16 +411,16 @@ impl Object {
         name: &impl Fn(Dot) -> Dot,
         (incarnations, seed): (&Incarnations, u64),
     ) {
-        let Copied { scalar, fields, members, sketches, deadlines } = copy;
+        let Copied { scalar, fields, members, sketches, expiries } = copy;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
         }
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
-        for (at, (dot, until)) in deadlines.into_iter().enumerate() {
+        for (at, (dot, until)) in expiries.into_iter().enumerate() {
             let dot = name(dot);
             let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, incarnations));
-            self.deadlines.add(Deadline { dot, since, until });
+            self.expiries.add(Expiry { dot, since, until });
         }
         let fields = (!fields.is_empty()).then_some(AnyCopy::Hash(fields));
         let members = (!members.is_empty()).then_some(AnyCopy::Set(members));
@@ -452,7 +452,7 @@ impl Object {
         self.tidy();
     }
 
-    /// Returns the time at which a deadline began, unless a copy says that: the time of the write that set it.
+    /// Returns the time at which an expiry began, unless a copy says that: the time of the write that set it.
     fn default_since(&self, dot: Dot, incarnations: &Incarnations) -> u64 {
         let rounded = incarnations.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
@@ -490,8 +490,8 @@ impl Scalar {
     }
 }
 
-const fn untimed(deadline: &Deadline) -> (Dot, u64) {
-    (deadline.dot, deadline.until)
+const fn untimed(expiry: &Expiry) -> (Dot, u64) {
+    (expiry.dot, expiry.until)
 }
 
 /// Returns the sums of the scalar itself. They come before those of its fields.

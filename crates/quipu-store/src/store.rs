@@ -46,7 +46,7 @@ use expiry::Examined;
 pub(crate) use flush::Recent;
 pub(crate) use homes::{Decisions, REMOVALS};
 pub use homes::{Forced, Home};
-pub(crate) use replay::real_deadline;
+pub(crate) use replay::real_expiry;
 pub use shared::Revisions;
 use sums::borrowed;
 pub use watched::Stale;
@@ -470,7 +470,7 @@ impl Store {
         let steps = self.steps_in(key, field);
         let seen = borrowed(&steps);
         let (at, value) = (Target::field(key, field), Bytes::new(value));
-        self.change(&Change::Write { at, time: self.now, value, keeps_deadline: true, seen });
+        self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen });
     }
 
     /// Removes a field of a hash.

@@ -73,7 +73,7 @@ impl Times {
         self.latest
     }
 
-    /// Forgets what distinguishes changes made before `time`. No deadline of a key may lie before it.
+    /// Forgets what distinguishes changes made before `time`. No expiry of a key may lie before it.
     pub(crate) fn forget(&mut self, time: u64) {
         for row in &mut self.rows {
             let old = row.iter().take_while(|(_, begin)| *begin < time).count();

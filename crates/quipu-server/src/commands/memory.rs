@@ -8,9 +8,9 @@ use crate::footprint::Footprint;
 use crate::server::Server;
 use crate::session::Session;
 
-/// Approximate size of a key in the table, and of a deadline.
+/// Approximate size of a key in the table, and of an expiry.
 const KEY: usize = 46;
-const DEADLINE: usize = 20;
+const EXPIRY: usize = 20;
 
 /// Least memory about which `DOCTOR` says something.
 const SMALL: u64 = 5 << 20;
@@ -56,7 +56,7 @@ pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     for (database, (keys, expiring)) in databases {
         out.bulk(format!("db.{database}").as_bytes());
         out.map(2);
-        for (name, size) in [("main", keys * KEY), ("expires", expiring * DEADLINE)] {
+        for (name, size) in [("main", keys * KEY), ("expires", expiring * EXPIRY)] {
             out.bulk(format!("overhead.hashtable.{name}").as_bytes());
             out.integer(integer(size as u64));
         }

@@ -253,23 +253,22 @@ impl Import {
 
     fn add_key(&mut self, piece: Piece, version: u32) -> Result<(), ImportError> {
         self.has_begun = false;
-        if !self.is_replaying && piece.deadline.is_some_and(|deadline| deadline <= clock::wall()) {
+        if !self.is_replaying && piece.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
             self.summary.expired += 1;
             return Ok(());
         }
         if !self.has_database(piece.database, &piece.key) {
             return Ok(());
         }
-        for (lacks, reason) in [(piece.has_field_deadlines, FIELD_TTLS), (piece.has_producers, PRODUCER_IDS)]
-        {
+        for (lacks, reason) in [(piece.has_field_expiries, FIELD_TTLS), (piece.has_producers, PRODUCER_IDS)] {
             if lacks {
                 self.leave_out(reason, &piece.key);
             }
         }
-        // 0 stands for no deadline.
-        let deadline = piece.deadline.map_or(0, |deadline| deadline.max(1)).to_string();
+        // 0 stands for no expiry.
+        let expiry = piece.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
         let dump = seal_dump(piece.content, u16::try_from(version).unwrap_or(u16::MAX));
-        let args: [&[u8]; 6] = [b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
+        let args: [&[u8]; 6] = [b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
         let args = &args[..if self.replaces { 6 } else { 5 }];
         self.send_to(piece.database, args, Sent::Key(piece.key.clone()))?;
         if piece.has_more {
@@ -308,10 +307,10 @@ impl Import {
             let args: Vec<&[u8]> = [command.as_bytes(), &piece.key].into_iter().chain(args.iter()).collect();
             self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
         }
-        if let Some(deadline) = piece.deadline.filter(|_| !self.is_replaying) {
+        if let Some(expiry) = piece.expiry.filter(|_| !self.is_replaying) {
             // If the key has expired meanwhile, this piece has created it again without a TTL.
-            let deadline = deadline.to_string();
-            let args: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, deadline.as_bytes()];
+            let expiry = expiry.to_string();
+            let args: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, expiry.as_bytes()];
             self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
         }
         Ok(())

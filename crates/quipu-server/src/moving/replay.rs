@@ -80,7 +80,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
         if let Some(problem) = server.refusal(true, false) {
             return Err(problem);
         }
-        has_more |= server.site.store.release_deadlines(MAX_RELEASED);
+        has_more |= server.site.store.release_expiries(MAX_RELEASED);
         session.note_write(server);
     }
     Ok(has_more)
@@ -188,7 +188,7 @@ impl Server {
                 // A snapshot from another site replaces the store.
                 self.site.store.begin_replay();
             } else if self.refusal(true, false).is_none() {
-                self.site.store.release_deadlines(MAX_RELEASED);
+                self.site.store.release_expiries(MAX_RELEASED);
             }
         }
         self.enter(here);

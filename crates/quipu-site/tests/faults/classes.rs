@@ -70,7 +70,7 @@ pub(crate) enum Event {
     WrongClock,
     /// A site gets another release.
     Upgrade,
-    /// Deadlines pass while connections are cut and clocks differ.
+    /// Expiries pass while connections are cut and clocks differ.
     Expiry,
     /// A site is stopped by its operator.
     Stop,

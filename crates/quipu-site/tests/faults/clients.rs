@@ -59,7 +59,7 @@ impl World {
             return self.execute_expiring(site);
         }
         let (key, part, by) = (self.rng.u8(..2), self.rng.u8(..3), self.rng.i64(1..10));
-        // Clocks matter for deadlines, so that class mostly uses keys with one.
+        // Clocks matter for expiries, so that class mostly uses keys with one.
         let kinds = match self.class.event {
             Event::Clock if self.rng.bool() => 17..20,
             Event::Clock => 0..20,
@@ -86,19 +86,19 @@ impl World {
             16 if self.rng.bool() => (format!("p{key}"), format!("DEL p{key}"), Change::Clear(None)),
             16 => (format!("h{key}"), format!("DEL h{key}"), Change::Clear(None)),
             17 => (format!("e{key}"), format!("INCRBY e{key} {by}"), Change::Step(None, by)),
-            // A written value ends the deadline, so it is rare.
+            // A written value ends the expiry, so it is rare.
             18 if by >= 8 => (format!("e{key}"), format!("SET e{key} {by}"), Change::Write(None, by)),
             _ if by == 1 => (format!("e{key}"), format!("PERSIST e{key}"), Change::Expire(u64::MAX)),
             _ => {
-                let deadline = self.site(site).store.now() + 1000 * by.unsigned_abs();
-                (format!("e{key}"), format!("EXPIRE e{key} {by}"), Change::Expire(deadline))
+                let expiry = self.site(site).store.now() + 1000 * by.unsigned_abs();
+                (format!("e{key}"), format!("EXPIRE e{key} {by}"), Change::Expire(expiry))
             }
         };
         self.refresh(site, &name, &change);
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
         self.tell(|| format!("s{site}: {command} -> {reply:?}"));
-        // A removal or deadline that finds nothing changes nothing.
+        // A removal or expiry that finds nothing changes nothing.
         let finds = reply != Reply::Integer(0);
         if finds && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
             let incarnation = self.site(site).store.id();
@@ -108,9 +108,9 @@ impl World {
             }
         }
         if finds || matches!(change, Change::Step(..) | Change::Write(..) | Change::Add(_)) {
-            let ends_deadline = matches!(change, Change::Write(None, _));
+            let ends_expiry = matches!(change, Change::Write(None, _));
             self.note(site, name.clone(), change, seen.clone());
-            if ends_deadline {
+            if ends_expiry {
                 self.note(site, name, Change::Expire(u64::MAX), seen);
             }
         }
@@ -286,7 +286,7 @@ impl World {
         }
     }
 
-    /// Records that a write to a key with an old deadline first removes what is there.
+    /// Records that a write to a key with an old expiry first removes what is there.
     fn refresh(&mut self, site: usize, key: &str, change: &Change) {
         let store = &self.site(site).store;
         let (version, incarnation, now) = (store.version(), store.id(), store.now());
@@ -304,8 +304,8 @@ impl World {
         self.history.0.push(Operation { key, change, incarnation, frame: None, seen, time, is_safe: false });
     }
 
-    /// Records that an incarnation removes its deadlines of keys whose content others have removed.
-    pub(crate) fn note_left_deadlines(&mut self, site: usize, version: &VersionVector) {
+    /// Records that an incarnation removes its expiries of keys whose content others have removed.
+    pub(crate) fn note_left_expiries(&mut self, site: usize, version: &VersionVector) {
         let incarnation = self.site(site).store.id();
         for key in ["e0", "e1"] {
             if self.history.is_given_up(key, version, incarnation) {
@@ -341,7 +341,7 @@ impl World {
                         && members.contains_key(one.incarnation.node.as_str())
                 };
                 let longer =
-                    self.history.longer_deadline(&key, &version, incarnation, hidden).filter(is_member);
+                    self.history.longer_expiry(&key, &version, incarnation, hidden).filter(is_member);
                 if let Some(longer) = longer {
                     let problem = format!("s{site} removes {key} in spite of {longer:?}");
                     self.problem.get_or_insert(problem);
@@ -394,7 +394,7 @@ impl World {
     /// Checks that a site shows what follows from the operations that it knows.
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
         let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
-        // The other checks know the keys with deadlines.
+        // The other checks know the keys with expiries.
         let keys = self.history.0.iter().map(|one| &one.key).filter(|key| !key.starts_with('x'));
         let keys: BTreeSet<String> = keys.cloned().collect();
         keys.iter().try_for_each(|key| self.check_key(site, key, &version, incarnation))
@@ -429,8 +429,8 @@ impl World {
                 Ok(())
             };
         }
-        let (content, deadline) = self.history.content(key, version, incarnation);
-        let is_hidden = deadline <= self.site(site).store.now();
+        let (content, expiry) = self.history.content(key, version, incarnation);
+        let is_hidden = expiry <= self.site(site).store.now();
         let wanted = if is_hidden { "-".to_owned() } else { content };
         let shown = self.shown(site, key);
         // A removal that has not seen all of a site's part of a sketch removes nothing of it.

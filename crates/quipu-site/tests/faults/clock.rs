@@ -135,12 +135,12 @@ impl World {
     }
 
     /// Checks that a key expires at the right time.
-    fn check_ttl(&mut self, at: usize, (key, deadline): &Written) -> Result<(), String> {
+    fn check_ttl(&mut self, at: usize, (key, expiry): &Written) -> Result<(), String> {
         self.set_time(at);
         match self.call(at, &format!("PEXPIRETIME {key}")) {
-            Reply::Integer(-2) if *deadline <= self.now + 2 * MAX_ERROR => Ok(()),
-            Reply::Integer(time) if time.unsigned_abs().abs_diff(*deadline) <= MAX_ERROR => Ok(()),
-            reply => Err(format!("{key} expires at {deadline}, but s{at} replies {reply:?} at {}", self.now)),
+            Reply::Integer(-2) if *expiry <= self.now + 2 * MAX_ERROR => Ok(()),
+            Reply::Integer(time) if time.unsigned_abs().abs_diff(*expiry) <= MAX_ERROR => Ok(()),
+            reply => Err(format!("{key} expires at {expiry}, but s{at} replies {reply:?} at {}", self.now)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The promises about expiry: what has expired everywhere stays away, what is written after a deadline is kept, and so is what
+//! The promises about expiry: what has expired everywhere stays away, what is written after an expiry is kept, and so is what
 //! a client has prolonged in time.
 //!
 //! The keys `x0` to `x3` hold values that are never used twice: members of a set, fields of a hash, or bits of a counter.
@@ -33,7 +33,7 @@ impl World {
         self.calm().expect("no fault has happened");
     }
 
-    /// Executes a command of a client on a key with deadlines.
+    /// Executes a command of a client on a key with expiries.
     pub(crate) fn execute_expiring(&mut self, site: usize) {
         let (key, kind) = (self.rng.usize(..4), self.rng.u8(..20));
         let by = [3_000, 9_000, 30_000][self.rng.usize(..3)];
@@ -41,7 +41,7 @@ impl World {
         let used = self.history.0.iter().filter(|one| one.key == name).filter_map(Operation::value);
         let value = used.max().map_or(0, |last| last + 1);
         let (now, shown) = (self.site(site).store.now(), self.shown_values(site, key));
-        let has_deadline = self.call(site, &format!("PTTL {name}")) != Reply::Integer(-1);
+        let has_expiry = self.call(site, &format!("PTTL {name}")) != Reply::Integer(-1);
         let (command, change) = match kind {
             0..9 if key >= 2 && value >= BITS => return,
             0..9 => match key {
@@ -51,7 +51,7 @@ impl World {
             },
             _ if shown.is_empty() => return,
             9..17 => (format!("PEXPIRE {name} {by}"), Change::Prolong(now + by, shown.clone())),
-            17 | 18 if has_deadline => (format!("PERSIST {name}"), Change::Prolong(u64::MAX, shown.clone())),
+            17 | 18 if has_expiry => (format!("PERSIST {name}"), Change::Prolong(u64::MAX, shown.clone())),
             19 => (format!("DEL {name}"), Change::Clear(None)),
             _ => return,
         };
@@ -80,7 +80,7 @@ impl World {
         }
     }
 
-    /// Remembers values that no site shows any more, although no client has removed them. No deadline may be ahead by any clock,
+    /// Remembers values that no site shows any more, although no client has removed them. No expiry may be ahead by any clock,
     /// not even one that was replaced, if a site does not know it.
     pub(crate) fn watch(&mut self) {
         let all = self.running();
@@ -105,7 +105,7 @@ impl World {
             let alive = versions
                 .iter()
                 .flat_map(|(version, incarnation)| self.history.alive(&name, version, *incarnation));
-            // A site that does not know a deadline yet can learn it before a later and shorter one.
+            // A site that does not know an expiry yet can learn it before a later and shorter one.
             let on_the_way = self.history.0.iter().filter(|one| one.key == name && !is_everywhere(one));
             if alive.map(|(_, one)| one).chain(on_the_way).any(is_ahead) {
                 continue;
@@ -147,14 +147,14 @@ impl World {
     }
 }
 
-/// Checks that each missing value was removed, or written before a deadline.
+/// Checks that each missing value was removed, or written before an expiry.
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
     for last in all.iter().filter(|(_, one)| one.is_safe) {
         let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else { continue };
         let is_cause = |by: &&(usize, &Operation)| match by.1.change {
             Change::Clear(_) | Change::Flush => saw(**by, *last),
             Change::Prolong(u64::MAX, _) => false,
-            // An author who did not know the deadline did not say that it had passed.
+            // An author who did not know the expiry did not say that it had passed.
             Change::Prolong(until, _) if saw(*last, **by) => last.1.time < until,
             Change::Prolong(until, _) => last.1.time - last.1.time % INTERVAL < until,
             _ => false,
@@ -166,12 +166,12 @@ fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<()
     Ok(())
 }
 
-/// Checks that what a client saw when it set a deadline is there until then, unless a client has changed it since, or another
-/// deadline had passed that the client did not know.
+/// Checks that what a client saw when it set an expiry is there until then, unless a client has changed it since, or another
+/// expiry had passed that the client did not know.
 fn check_prolonged(all: &[(usize, &Operation)], shown: &BTreeSet<usize>, now: u64) -> Result<(), String> {
     for last in all.iter().filter(|(_, one)| one.is_safe) {
         let Change::Prolong(until, values) = &last.1.change else { continue };
-        // A removal repeats a deadline that had passed at its site. Here, a removal can have taken what had prolonged it.
+        // A removal repeats an expiry that had passed at its site. Here, a removal can have taken what had prolonged it.
         let repeats = |by: &(usize, &Operation)| {
             let passed =
                 |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until <= by.1.time);

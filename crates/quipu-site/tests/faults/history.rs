@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::{ReplicaId, VersionVector};
 
-/// A deadline that never comes.
+/// An expiry that never comes.
 const NEVER: u64 = u64::MAX;
 
 /// The effect of a command on one key.
@@ -42,7 +42,7 @@ pub(crate) enum Change {
     Take(BTreeSet<usize>),
     /// Adds a value that no other operation adds under the same key.
     Value(usize),
-    /// Sets a deadline, with the values that the client saw.
+    /// Sets an expiry, with the values that the client saw.
     Prolong(u64, BTreeSet<usize>),
 }
 
@@ -114,11 +114,11 @@ impl History {
     ) -> (String, u64) {
         let alive: Vec<&Operation> =
             self.alive(key, version, incarnation).into_iter().map(|(_, one)| one).collect();
-        let deadline = alive.iter().filter_map(|one| match one.change {
-            Change::Expire(deadline) => Some(deadline),
+        let expiry = alive.iter().filter_map(|one| match one.change {
+            Change::Expire(expiry) => Some(expiry),
             _ => None,
         });
-        let deadline = deadline.max().unwrap_or(NEVER);
+        let expiry = expiry.max().unwrap_or(NEVER);
         let content = match &key[..1] {
             "h" => (0..3).map(|field| value(&alive, Some(field))).collect::<Vec<_>>().join(" "),
             "z" => (0..3).map(|member| score(&alive, member)).collect::<Vec<_>>().join(" "),
@@ -141,7 +141,7 @@ impl History {
             "p" => alive.iter().filter(|one| matches!(one.change, Change::Sketch(_))).count().to_string(),
             _ => value(&alive, None),
         };
-        (content, deadline)
+        (content, expiry)
     }
 
     /// Returns the place of a value in a list.
@@ -182,9 +182,9 @@ impl History {
         Ok(())
     }
 
-    /// Returns an acknowledged deadline after `until` that was set for content which a site still has, and that has not
+    /// Returns an acknowledged expiry after `until` that was set for content which a site still has, and that has not
     /// arrived there.
-    pub(crate) fn longer_deadline(
+    pub(crate) fn longer_expiry(
         &self,
         key: &str,
         version: &VersionVector,
@@ -195,13 +195,13 @@ impl History {
         let mut longer = self.0.iter().enumerate().filter(|(_, one)| {
             one.key == key
                 && one.is_safe
-                && matches!(one.change, Change::Expire(deadline) if deadline > until)
+                && matches!(one.change, Change::Expire(expiry) if expiry > until)
                 && one.frame.is_some_and(|number| version.of(one.incarnation) < number)
         });
-        // A write at the other site may have ended the old deadline there. The longer one is then for that write.
+        // A write at the other site may have ended the old expiry there. The longer one is then for that write.
         let extends = |longer: &(usize, &Operation)| {
             here.iter().any(|one| one.1.is_content() && saw(*longer, *one) && !self.is_removed(*longer, *one))
-                && here.iter().any(|one| one.1.is_deadline() && !self.is_removed(*longer, *one))
+                && here.iter().any(|one| one.1.is_expiry() && !self.is_removed(*longer, *one))
         };
         let (_, longer) = longer.find(extends)?;
         Some(longer)
@@ -231,10 +231,10 @@ impl History {
         Some(removal)
     }
 
-    /// Returns true if others have removed the key's content and only deadlines are left, one of them set under this id.
+    /// Returns true if others have removed the key's content and only expiries are left, one of them set under this id.
     /// The site then removes them.
     pub(crate) fn is_given_up(&self, key: &str, version: &VersionVector, incarnation: ReplicaId) -> bool {
-        let is_own = |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_deadline();
+        let is_own = |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_expiry();
         if !self.0.iter().any(is_own) {
             return false;
         }
@@ -242,7 +242,7 @@ impl History {
         alive.iter().any(|(_, one)| is_own(one)) && !alive.iter().any(|(_, one)| one.is_content())
     }
 
-    /// Returns true if the next write to the key first removes what is there: it has expired, or has only a deadline.
+    /// Returns true if the next write to the key first removes what is there: it has expired, or has only an expiry.
     pub(crate) fn is_stale(
         &self,
         key: &str,
@@ -250,8 +250,8 @@ impl History {
         incarnation: ReplicaId,
         now: u64,
     ) -> bool {
-        let (content, deadline) = self.content(key, version, incarnation);
-        deadline <= now || deadline != NEVER && content == "-"
+        let (content, expiry) = self.content(key, version, incarnation);
+        expiry <= now || expiry != NEVER && content == "-"
     }
 }
 
@@ -260,7 +260,7 @@ impl Operation {
         matches!(self.change, Change::Step(..) | Change::Write(..))
     }
 
-    const fn is_deadline(&self) -> bool {
+    const fn is_expiry(&self) -> bool {
         matches!(self.change, Change::Expire(_))
     }
 

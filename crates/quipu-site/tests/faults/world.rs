@@ -271,7 +271,7 @@ impl World {
     ) {
         for frame in new {
             if frame.incarnation == incarnation {
-                self.note_left_deadlines(at, &version);
+                self.note_left_expiries(at, &version);
                 self.note_frame(&frame);
             }
             version.join(&up_to(frame.incarnation, frame.last));

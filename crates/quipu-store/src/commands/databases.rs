@@ -6,7 +6,7 @@ use super::keys::rename_key;
 use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is};
 use crate::databases::DATABASES;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::object::Object;
 use crate::{Output, Store};
 
@@ -61,8 +61,8 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
         // A value that this site lacks would appear later.
         let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
         // A `PERSIST` without a value would prolong values that arrive later.
-        let is_kept = |object: &Object| object.deadlines.iter().any(|deadline| deadline.until == NEVER);
-        let is_there = has_value || content.deadline() != NEVER || content.object().is_some_and(is_kept);
+        let is_kept = |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
+        let is_there = has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
         is_there && *name != RESERVED
     });
     let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();

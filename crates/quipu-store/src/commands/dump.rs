@@ -134,7 +134,7 @@ fn put_texts(bytes: &mut Vec<u8>, texts: &[impl AsRef<[u8]>]) {
 }
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
-/// an LFU policy and `IDLETIME` otherwise. Deadlines of single fields are left out.
+/// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
 pub(super) fn restore(
     store: &mut Store,
     arguments: Arguments<'_>,
@@ -153,12 +153,12 @@ pub(super) fn restore(
     let value = Value::read(content, version, now).ok_or(MALFORMED)?;
     store.check_value(&value)?;
     empty(store, key);
-    let deadline = if is_absolute { span } else { store.now.saturating_add(span) };
-    let deadline = store.held(deadline.min(i64::MAX.cast_unsigned()));
-    if span == 0 || deadline > store.now {
+    let expiry = if is_absolute { span } else { store.now.saturating_add(span) };
+    let expiry = store.held(expiry.min(i64::MAX.cast_unsigned()));
+    if span == 0 || expiry > store.now {
         store.write_value(key, &value);
         if span > 0 {
-            store.set_deadline(key, deadline);
+            store.set_expiry(key, expiry);
         }
         store.keys.restore_uses(key, idle, frequency);
     }

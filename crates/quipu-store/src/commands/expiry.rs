@@ -1,10 +1,10 @@
-//! `EXPIRE` and other commands for deadlines.
+//! `EXPIRE` and other commands for expiries.
 
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
 use super::{Arguments, Failure, integer, is};
-use crate::deadlines::NEVER;
-use crate::store::real_deadline;
+use crate::expiries::NEVER;
+use crate::store::real_expiry;
 use crate::{Output, Store};
 
 /// The form of a time argument: its unit, and whether it counts from now or from 1970.
@@ -20,8 +20,8 @@ pub(super) const SECONDS_AT: Unit = Unit { millis: 1000, from_now: false };
 pub(super) const MILLIS_AT: Unit = Unit { millis: 1, from_now: false };
 
 impl Unit {
-    /// Returns the deadline in milliseconds since 1970. Earlier times become 0.
-    pub(super) fn deadline(self, time: i64, now: u64, command: &str) -> Result<u64, Failure> {
+    /// Returns the expiry in milliseconds since 1970. Earlier times become 0.
+    pub(super) fn expiry(self, time: i64, now: u64, command: &str) -> Result<u64, Failure> {
         let from = if self.from_now { i64::try_from(now).unwrap_or(i64::MAX) } else { 0 };
         let millis = time.checked_mul(self.millis).and_then(|millis| millis.checked_add(from));
         let millis = millis.ok_or_else(|| Failure::expire_time(command))?;
@@ -34,7 +34,7 @@ pub(super) fn expire(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    set_deadline(store, arguments, SECONDS, "expire", out)
+    set_expiry(store, arguments, SECONDS, "expire", out)
 }
 
 pub(super) fn pexpire(
@@ -42,7 +42,7 @@ pub(super) fn pexpire(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    set_deadline(store, arguments, MILLIS, "pexpire", out)
+    set_expiry(store, arguments, MILLIS, "pexpire", out)
 }
 
 pub(super) fn expireat(
@@ -50,7 +50,7 @@ pub(super) fn expireat(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    set_deadline(store, arguments, SECONDS_AT, "expireat", out)
+    set_expiry(store, arguments, SECONDS_AT, "expireat", out)
 }
 
 pub(super) fn pexpireat(
@@ -58,7 +58,7 @@ pub(super) fn pexpireat(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    set_deadline(store, arguments, MILLIS_AT, "pexpireat", out)
+    set_expiry(store, arguments, MILLIS_AT, "pexpireat", out)
 }
 
 /// Conditions of `EXPIRE`.
@@ -96,7 +96,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// A key without a deadline counts as one whose deadline never comes.
+    /// A key without an expiry counts as one whose expiry never comes.
     const fn allow(&self, current: u64, new: u64) -> bool {
         let has_one = current != NEVER;
         !(self.none && has_one
@@ -106,7 +106,7 @@ impl Conditions {
     }
 }
 
-fn set_deadline(
+fn set_expiry(
     store: &mut Store,
     arguments: Arguments<'_>,
     unit: Unit,
@@ -115,15 +115,15 @@ fn set_deadline(
 ) -> Result<(), Failure> {
     let conditions = Conditions::parse(&arguments[2..])?;
     let time = integer(arguments[1])?;
-    let deadline = unit.deadline(time, store.now(), command)?;
+    let expiry = unit.expiry(time, store.now(), command)?;
     let key = arguments[0];
-    let Some(current) = store.get(key).map(crate::content::Content::deadline) else {
+    let Some(current) = store.get(key).map(crate::content::Content::expiry) else {
         out.integer(0);
         return Ok(());
     };
-    let allowed = conditions.allow(real_deadline(current), deadline);
+    let allowed = conditions.allow(real_expiry(current), expiry);
     if allowed {
-        store.expire_at(key, deadline);
+        store.expire_at(key, expiry);
     }
     out.integer(i64::from(allowed));
     Ok(())
@@ -135,23 +135,23 @@ impl Store {
         if since < until { self.keys.due(since, until).map(<[u8]>::to_vec).collect() } else { Vec::new() }
     }
 
-    /// Sets a deadline. If the deadline has passed, the key is removed at once.
-    pub(super) fn expire_at(&mut self, key: &[u8], deadline: u64) {
-        let deadline = self.held(deadline);
-        if deadline <= self.now() {
+    /// Sets an expiry. If the expiry has passed, the key is removed at once.
+    pub(super) fn expire_at(&mut self, key: &[u8], expiry: u64) {
+        let expiry = self.held(expiry);
+        if expiry <= self.now() {
             self.clear(key);
         } else {
-            self.set_deadline(key, deadline);
+            self.set_expiry(key, expiry);
         }
     }
 
-    /// Removes the deadline of a key. Returns false if there is none.
+    /// Removes the expiry of a key. Returns false if there is none.
     pub(super) fn persist(&mut self, key: &[u8]) -> bool {
-        let has_deadline = self.get(key).is_some_and(|content| content.deadline() != NEVER);
-        if has_deadline {
-            self.set_deadline(key, NEVER);
+        let has_expiry = self.get(key).is_some_and(|content| content.expiry() != NEVER);
+        if has_expiry {
+            self.set_expiry(key, NEVER);
         }
-        has_deadline
+        has_expiry
     }
 }
 
@@ -188,15 +188,15 @@ pub(super) fn pexpiretime(
     tell(store, arguments, MILLIS_AT, out)
 }
 
-/// Replies with the deadline, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
+/// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
 fn tell(store: &Store, arguments: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result<(), Failure> {
-    let answer = match store.get(arguments[0]).map(crate::content::Content::deadline) {
+    let answer = match store.get(arguments[0]).map(crate::content::Content::expiry) {
         None => -2,
         Some(NEVER) => -1,
-        Some(deadline) => {
+        Some(expiry) => {
             let from = if unit.from_now { store.now() } else { 0 };
-            let millis = i64::try_from(real_deadline(deadline).saturating_sub(from)).unwrap_or(i64::MAX);
+            let millis = i64::try_from(real_expiry(expiry).saturating_sub(from)).unwrap_or(i64::MAX);
             let half = if unit.from_now { unit.millis / 2 } else { 0 };
             millis.saturating_add(half) / unit.millis
         }

@@ -6,8 +6,8 @@ use super::databases::{SAME, database};
 use super::sets::integer_of;
 use super::{Arguments, Failure, glob, integer, is};
 use crate::content::Content;
-use crate::deadlines::NEVER;
-use crate::store::real_deadline;
+use crate::expiries::NEVER;
+use crate::store::real_expiry;
 use crate::table::{Cells, Table};
 use crate::types::{AnyPart, ENTRIES, ENTRY, Kind, Typed};
 use crate::{Output, Store};
@@ -264,7 +264,7 @@ pub(super) fn memory(
 /// The content that readers see under a key, for `COPY` and `RENAME`.
 pub(super) struct Plain {
     value: Value,
-    deadline: u64,
+    expiry: u64,
 }
 
 enum Value {
@@ -287,7 +287,7 @@ impl Plain {
             Some(part) => Value::Other(part),
             None => Value::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
         };
-        Some(Self { value, deadline: content.deadline() })
+        Some(Self { value, expiry: content.expiry() })
     }
 
     /// Replaces the content of a key.
@@ -298,8 +298,8 @@ impl Plain {
             Value::Other(part) => part.write_to(store, key),
         }
         store.renew_stock(key);
-        if self.deadline != NEVER {
-            store.expire_at(key, real_deadline(self.deadline));
+        if self.expiry != NEVER {
+            store.expire_at(key, real_expiry(self.expiry));
         }
     }
 }

@@ -261,7 +261,7 @@ pub(super) fn shift(
     }
     store.elements(to)?;
     store.needs_lists()?;
-    // A list whose only element goes round is empty for a moment, and must keep its deadline.
+    // A list whose only element goes round is empty for a moment, and must keep its expiry.
     store.refresh(to);
     let taken = store.take(from, from_head, 1);
     for value in &taken {

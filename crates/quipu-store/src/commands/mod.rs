@@ -83,7 +83,7 @@ pub struct Command {
     /// True if the command only asks about a key, which does not count as a use of it.
     pub peeks: bool,
     /// The class and the name of the keyspace event that a change by the command causes. Commands that only remove keys or
-    /// change deadlines have none of their own. The class `-` stands for no event.
+    /// change expiries have none of their own. The class `-` stands for no event.
     pub event: Option<(char, &'static str)>,
     /// Says whether a call of the command runs at the home of its keys. Without it, the command runs at every site.
     home: Option<Test>,

@@ -148,7 +148,7 @@ impl Store {
         translation
     }
 
-    /// Executes a translated command. Its deadlines are held until [`Store::release_deadlines`].
+    /// Executes a translated command. Its expiries are held until [`Store::release_expiries`].
     ///
     /// # Errors
     /// The command's error, or the reason for which its result differs from the source's.
@@ -176,10 +176,10 @@ impl Store {
         let renamed = |name: &'static str, rest: &[&'a [u8]]| {
             Translation::of(&[&[name.as_bytes(), key], rest].concat())
         };
-        let replaced = self.note_on(stored).and_then(|note| note.deadline).filter(|_| !self.is_held(stored));
+        let replaced = self.note_on(stored).and_then(|note| note.expiry).filter(|_| !self.is_held(stored));
         Some(match (name, rest) {
             // The source has expired its value, and a client has given the key another TTL or value.
-            ("del" | "unlink", []) if replaced.is_some_and(|deadline| deadline <= self.now + SKEW) => {
+            ("del" | "unlink", []) if replaced.is_some_and(|expiry| expiry <= self.now + SKEW) => {
                 Translation::default()
             }
             ("expire" | "pexpire" | "expireat" | "pexpireat" | "persist", _)

@@ -7,7 +7,7 @@ use super::keys::empty;
 use super::sets::integer_of;
 use super::{Arguments, Failure};
 use crate::content::Content;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::frame::TIMED;
 use crate::types::{Kind, Shares, Sketch, sketch_of};
 use crate::{Output, Store};
@@ -32,14 +32,14 @@ impl Store {
         ranks.map(|ranks| Some(sketch_of(&ranks))).ok_or(WRONG_TYPE)
     }
 
-    /// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its deadline.
+    /// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its expiry.
     fn open_sketch(&mut self, key: &[u8]) -> Result<(), Failure> {
         if let Some(sketch) = self.copied_sketch(key)? {
-            let deadline = self.get(key).map_or(NEVER, Content::deadline);
+            let expiry = self.get(key).map_or(NEVER, Content::expiry);
             empty(self, key);
             self.add_registers(key, &sketch);
-            if deadline != NEVER {
-                self.set_deadline(key, deadline);
+            if expiry != NEVER {
+                self.set_expiry(key, expiry);
             }
         }
         Ok(())

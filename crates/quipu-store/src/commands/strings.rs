@@ -87,9 +87,9 @@ struct Options<'a> {
     if_missing: bool,
     if_there: bool,
     answers_old: bool,
-    keeps_deadline: bool,
+    keeps_expiry: bool,
     persists: bool,
-    /// The time until the deadline, which is not parsed yet.
+    /// The time until the expiry, which is not parsed yet.
     time: Option<(&'a [u8], Unit)>,
 }
 
@@ -104,13 +104,13 @@ impl<'a> Options<'a> {
                 () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
                 () if is_set && is(option, "get") => parsed.answers_old = true,
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
-                    parsed.keeps_deadline = true;
+                    parsed.keeps_expiry = true;
                 }
                 () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
                 () => {
                     let unit = unit(option).ok_or(Failure::SYNTAX)?;
                     let time = rest.next().ok_or(Failure::SYNTAX)?;
-                    if parsed.time.is_some() || parsed.keeps_deadline || parsed.persists {
+                    if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists {
                         return Err(Failure::SYNTAX);
                     }
                     parsed.time = Some((time, unit));
@@ -120,7 +120,7 @@ impl<'a> Options<'a> {
         Ok(parsed)
     }
 
-    fn deadline(&self, now: u64, command: &str) -> Result<Option<u64>, Failure> {
+    fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>, Failure> {
         self.time.map(|(time, unit)| positive(time, unit, now, command)).transpose()
     }
 }
@@ -136,11 +136,11 @@ fn unit(option: &[u8]) -> Option<Unit> {
     units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
 }
 
-/// Parses a time, which must be positive, and returns the deadline.
+/// Parses a time, which must be positive, and returns the expiry.
 fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64, Failure> {
     match integer(time)? {
         ..=0 => Err(Failure::expire_time(command)),
-        time => unit.deadline(time, now, command),
+        time => unit.expiry(time, now, command),
     }
 }
 
@@ -152,19 +152,19 @@ pub(super) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Out
         return Ok(());
     }
     let options = Options::parse(&arguments[2..], "set")?;
-    let deadline = options.deadline(store.now(), "set")?;
+    let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { store.string_or_sketch(key)?.map(Cow::into_owned) } else { None };
     let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
     if allowed {
         store.refresh(key);
         if options.if_missing || options.if_there && store.is_claim(key) {
-            store.claim(key, value, options.keeps_deadline);
+            store.claim(key, value, options.keeps_expiry);
         } else {
-            store.write(key, value, options.keeps_deadline);
+            store.write(key, value, options.keeps_expiry);
         }
-        if let Some(deadline) = deadline {
-            store.expire_at(key, deadline);
+        if let Some(expiry) = expiry {
+            store.expire_at(key, expiry);
         }
     }
     match (options.answers_old, allowed) {
@@ -212,9 +212,9 @@ fn set_for(
     command: &str,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    let deadline = positive(arguments[1], unit, store.now(), command)?;
+    let expiry = positive(arguments[1], unit, store.now(), command)?;
     store.set(arguments[0], arguments[2]);
-    store.expire_at(arguments[0], deadline);
+    store.expire_at(arguments[0], expiry);
     out.status("OK");
     Ok(())
 }
@@ -251,8 +251,8 @@ pub(super) fn getex(
     let options = Options::parse(&arguments[1..], "getex")?;
     let value = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
     if value.is_some() {
-        if let Some(deadline) = options.deadline(store.now(), "getex")? {
-            store.expire_at(arguments[0], deadline);
+        if let Some(expiry) = options.expiry(store.now(), "getex")? {
+            store.expire_at(arguments[0], expiry);
         } else if options.persists {
             store.persist(arguments[0]);
         }

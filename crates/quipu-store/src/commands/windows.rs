@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::{Arguments, Failure, integer, is, usage};
 use crate::content::Content;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::number::{Number, parse_integer};
 use crate::{Output, Store};
 
@@ -125,9 +125,9 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
     for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
         store.clear_field(key, begin.to_string().as_bytes());
     }
-    let deadline = store.get(key).map_or(NEVER, Content::deadline);
-    if deadline == NEVER || deadline < begin + time {
-        store.set_deadline(key, begin + time);
+    let expiry = store.get(key).map_or(NEVER, Content::expiry);
+    if expiry == NEVER || expiry < begin + time {
+        store.set_expiry(key, begin + time);
     }
 }
 

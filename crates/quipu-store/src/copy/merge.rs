@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 
 use super::Cursor;
 use crate::change::Change;
-use crate::deadlines::Deadline;
+use crate::expiries::Expiry;
 use crate::incarnations::{Incarnations, Sides};
 use crate::object::Object;
 use crate::{FrameError, RESERVED, Store};
@@ -76,11 +76,10 @@ impl Object {
         }
         self.scalar = self.scalar.merged(&other.scalar, sides);
         self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (incarnations, seed));
-        let ours = std::mem::take(&mut self.deadlines);
-        let [ours, theirs] =
-            [ours, other.deadlines].map(|all| all.iter().copied().collect::<Vec<Deadline>>());
-        for deadline in sides.merge(&ours, &theirs, |deadline| deadline.dot) {
-            self.deadlines.add(deadline);
+        let ours = std::mem::take(&mut self.expiries);
+        let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
+        for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
+            self.expiries.add(expiry);
         }
         self.arrange(incarnations, seed);
         self.tidy();

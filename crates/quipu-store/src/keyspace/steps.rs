@@ -82,7 +82,7 @@ impl Keyspace {
                 (before, total) = (steps.total.clone(), steps.total.plus(by).fitted(format));
                 was_pending = steps.last == dot;
             }
-            object.scalar.step(dot, total.clone(), by, object.deadlines.mark_of(me));
+            object.scalar.step(dot, total.clone(), by, object.expiries.mark_of(me));
         });
         // This site's own sum can need more than 64 bits, even if the value and the step do not.
         match (before.as_integer(), total.as_integer()) {

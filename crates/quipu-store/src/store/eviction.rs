@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use super::{Store, note_watched};
 use crate::commands::RESERVED;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::keyspace::Measure;
 
 /// Number of candidates that are remembered.
@@ -30,7 +30,7 @@ pub enum Policy {
     None,
     /// All keys.
     All(Order),
-    /// Those with a deadline.
+    /// Those with an expiry.
     Expiring(Order),
 }
 
@@ -44,7 +44,7 @@ pub enum Order {
     /// Any order.
     Random,
     /// First the key that expires next.
-    Deadline,
+    Expiry,
 }
 
 const NAMES: [(&str, Policy); 8] = [
@@ -55,7 +55,7 @@ const NAMES: [(&str, Policy); 8] = [
     ("volatile-lru", Policy::Expiring(Order::Idle)),
     ("volatile-lfu", Policy::Expiring(Order::Rare)),
     ("volatile-random", Policy::Expiring(Order::Random)),
-    ("volatile-ttl", Policy::Expiring(Order::Deadline)),
+    ("volatile-ttl", Policy::Expiring(Order::Expiry)),
 ];
 
 impl FromStr for Policy {
@@ -150,7 +150,7 @@ impl Store {
             Policy::None => return None,
             Policy::Expiring(_) if self.keys.expiring() == 0 => return None,
             Policy::All(Order::Random) | Policy::Expiring(Order::Random) => self.sample()?,
-            Policy::Expiring(Order::Deadline) => {
+            Policy::Expiring(Order::Expiry) => {
                 self.keys.next_to_expire(0).find(|cell| self.may_evict(*cell))?
             }
             Policy::All(_) | Policy::Expiring(_) => self.best()?,
@@ -198,7 +198,7 @@ impl Store {
         let looks = if is_dense { LOOKS } else { 0 };
         let found = (0..looks).filter_map(|_| table.random(&mut rng)).find(|cell| self.may_evict(*cell));
         found.or_else(|| {
-            // Few keys have a deadline. A near one is as likely as a distant one, however far the latest of all is away.
+            // Few keys have an expiry. A near one is as likely as a distant one, however far the latest of all is away.
             let ahead = 1_u64.checked_shl(rng.u32(..40)).map_or(0, |range| rng.u64(..range));
             let next = self.keys.next_to_expire(ahead).chain(self.keys.next_to_expire(0));
             next.take(LOOKS).find(|cell| self.may_evict(*cell))
@@ -208,9 +208,9 @@ impl Store {
     /// Returns true if clients see the key at a cell, and the policy allows its removal. Expired keys go by themselves.
     fn may_evict(&self, cell: u32) -> bool {
         self.keys.at(cell).is_some_and(|(name, content)| {
-            let deadline = content.deadline();
-            let is_chosen = deadline != NEVER || matches!(self.eviction.policy, Policy::All(_));
-            is_chosen && deadline > self.now && content.is_alive() && name != RESERVED
+            let expiry = content.expiry();
+            let is_chosen = expiry != NEVER || matches!(self.eviction.policy, Policy::All(_));
+            is_chosen && expiry > self.now && content.is_alive() && name != RESERVED
         })
     }
 
@@ -251,13 +251,13 @@ mod tests {
         store.execute(&args, &mut Replies::default());
     }
 
-    /// Writes 1000 keys, half of them with deadlines, uses every tenth again, and removes half of all.
+    /// Writes 1000 keys, half of them with expiries, uses every tenth again, and removes half of all.
     fn evicted(policy: &str) -> Vec<usize> {
         let mut store = store(policy);
         for key in 0..1000 {
             store.set_time(store.now() + 100);
-            let deadline = if key % 2 == 0 { format!(" EX {}", 100_000 + key) } else { String::new() };
-            call(&mut store, &format!("SET {key} v{deadline}"));
+            let expiry = if key % 2 == 0 { format!(" EX {}", 100_000 + key) } else { String::new() };
+            call(&mut store, &format!("SET {key} v{expiry}"));
         }
         for _ in 0..100 {
             store.set_time(store.now() + 100);

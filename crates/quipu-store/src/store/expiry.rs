@@ -1,4 +1,4 @@
-//! Deadlines, and the removal of what they hide.
+//! Expiries, and the removal of what they hide.
 //!
 //! A site writes to an expired key before all sites know that it has expired. It first marks the key, so that every site
 //! can tell the new values from the old ones. Nobody removes these before no site can have prolonged them.
@@ -12,21 +12,21 @@ use super::stock::is_stock;
 use super::{Store, borrowed};
 use crate::change::{Change, FreedSteps, Target};
 use crate::content::Content;
-use crate::deadlines::{Deadline, NEVER};
+use crate::expiries::{Expiry, NEVER};
 use crate::frame::TIMED;
 use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::object::Object;
 use crate::types::Fields;
 
-/// Time before the last deadline for which the times of changes are kept, in milliseconds.
+/// Time before the last expiry for which the times of changes are kept, in milliseconds.
 const TIMES: u64 = 600_000;
 
-/// Time after which a site removes what has expired by the deadline of another one, in milliseconds.
+/// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
 const PATIENCE: u64 = 2_000;
 
 /// Keys that a call of [`Store::expire`] examines in vain at most, for each one that it may remove. A site that returns after a
-/// while does not know the deadlines of many keys yet.
+/// while does not know the expiries of many keys yet.
 const IN_VAIN: usize = 10;
 
 /// [`FreedSteps`], owned while the store changes.
@@ -44,12 +44,12 @@ pub(super) struct Examined {
 impl Store {
     /// Prepares a key for a new value. If the key has expired, it begins anew.
     pub(crate) fn refresh(&mut self, key: &[u8]) {
-        if !self.keys.has_deadlines() {
+        if !self.keys.has_expiries() {
             return;
         }
         let Some(content) = self.keys.content(key) else { return };
-        let deadline = content.deadline();
-        let is_old = deadline <= self.now || deadline != NEVER && !content.is_alive();
+        let expiry = content.expiry();
+        let is_old = expiry <= self.now || expiry != NEVER && !content.is_alive();
         match self.passed(key) {
             0 if is_old => self.clear(key),
             0 => {}
@@ -66,9 +66,9 @@ impl Store {
         }
     }
 
-    /// Returns the last deadline that may hide older values of a key, or 0. Format 4 removes these values at once.
+    /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes these values at once.
     pub(super) fn passed(&self, key: &[u8]) -> u64 {
-        if self.format < TIMED || !self.keys.has_passed_deadlines() {
+        if self.format < TIMED || !self.keys.has_passed_expiries() {
             return 0;
         }
         self.object(key).map_or(0, |object| object.passed(self.now))
@@ -78,16 +78,16 @@ impl Store {
         self.keys.content(key).and_then(Content::object)
     }
 
-    /// Says that this site writes to a key after a deadline.
+    /// Says that this site writes to a key after an expiry.
     fn mark(&mut self, key: &[u8], passed: u64) {
         let Some(object) = self.object(key) else { return };
-        if object.deadlines.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
+        if object.expiries.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
             return;
         }
-        let ahead = object.deadlines.iter().map(|deadline| deadline.until).filter(|until| *until > passed);
+        let ahead = object.expiries.iter().map(|expiry| expiry.until).filter(|until| *until > passed);
         let keeps = ahead.chain(object.kept(passed, &self.incarnations)).collect();
         let since = self.now.max(passed);
-        self.change(&Change::Deadline { key: Bytes::new(key), since, until: passed, keeps });
+        self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
     }
 
     /// Removes a key.
@@ -98,7 +98,7 @@ impl Store {
             return self.change(&Change::Clear { at: Target::key(key), seen: borrowed(&steps) });
         }
         self.free_scores(key);
-        // A deadline that has passed goes on hiding older values.
+        // An expiry that has passed goes on hiding older values.
         let Some(object) = self.object(key) else { return };
         let (keeps, steps) = (object.kept(passed, &self.incarnations), self.steps_with(object, |_| true));
         let (key, marks, steps) = (Bytes::new(key), Vec::new(), freed(&steps));
@@ -106,28 +106,28 @@ impl Store {
     }
 
     /// Sets the time from which a key is hidden.
-    pub(crate) fn set_deadline(&mut self, key: &[u8], until: u64) {
+    pub(crate) fn set_expiry(&mut self, key: &[u8], until: u64) {
         if self.format < TIMED {
-            return self.change(&Change::Expire { key: Bytes::new(key), deadline: until });
+            return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
         }
         let passed = self.passed(key);
         let (mut since, mut keeps) = (self.now.max(passed), Vec::new());
         if let Some(object) = self.object(key) {
-            let replaced = object.deadlines.iter().filter(|deadline| deadline.until > passed);
-            since = replaced.map(|deadline| deadline.since).fold(since, u64::min);
+            let replaced = object.expiries.iter().filter(|expiry| expiry.until > passed);
+            since = replaced.map(|expiry| expiry.since).fold(since, u64::min);
             keeps = object.kept(passed, &self.incarnations);
         }
         // Another site's clock can be ahead.
         let until = until.max(passed + 1);
-        self.change(&Change::Deadline { key: Bytes::new(key), since, until, keeps });
+        self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
     }
 
     /// Removes what has expired in at most `most` keys, and returns their number. All present members must have reached the
-    /// time `until`, and have all changes of `known_by_all` since then at the latest. So none can still prolong a deadline
+    /// time `until`, and have all changes of `known_by_all` since then at the latest. So none can still prolong an expiry
     /// that is among these changes. Other keys stay.
     ///
     /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can prolong what they
-    /// know, so older values and deadlines stay as well.
+    /// know, so older values and expiries stay as well.
     pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, most: usize) -> usize {
         let until = until.min(self.now);
         let is_new = since == 0 || self.examined.since != since;
@@ -140,12 +140,12 @@ impl Store {
                 if due.len() == most || in_vain == IN_VAIN.saturating_mul(most) {
                     break;
                 }
-                let mut passed = object.deadlines.iter().filter(|deadline| deadline.until <= until);
-                let is_own = |deadline: &Deadline| deadline.dot.incarnation() == self.me;
+                let mut passed = object.expiries.iter().filter(|expiry| expiry.until <= until);
+                let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me;
                 // One site is enough. The others wait whether it does its work.
                 let is_due =
-                    self.format < TIMED || place.0 + PATIENCE <= until || object.deadlines.iter().any(is_own);
-                if is_due && passed.all(|deadline| is_known(deadline.dot)) {
+                    self.format < TIMED || place.0 + PATIENCE <= until || object.expiries.iter().any(is_own);
+                if is_due && passed.all(|expiry| is_known(expiry.dot)) {
                     due.push(name.to_vec());
                 } else if since > 0 {
                     break;
@@ -167,7 +167,7 @@ impl Store {
         due.len()
     }
 
-    /// Removes the hidden values of a key that were written since a time, and the deadlines that hide nothing else.
+    /// Removes the hidden values of a key that were written since a time, and the expiries that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.object(key) else { return };
         // An absent site could bring the older pieces back, without the newer sales.
@@ -176,10 +176,10 @@ impl Store {
         }
         let Some(keeps) = self.kept(object, since, until) else { return };
         let until = object.passed(until);
-        let marks = object.deadlines.marks_after(until);
+        let marks = object.expiries.marks_after(until);
         let marks = marks.map(|mark| (self.incarnations.id(mark.incarnation()), mark.number())).collect();
         let (steps, scores) = {
-            let written = object.deadlines.written(&self.incarnations);
+            let written = object.expiries.written(&self.incarnations);
             let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
             (self.steps_with(object, is_old), self.steps_in_scores(Content::Object(object), is_old))
         };
@@ -204,26 +204,26 @@ impl Store {
         steps
     }
 
-    /// Returns the deadlines that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
+    /// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
     /// can be removed yet.
     fn kept(&self, object: &Object, since: u64, until: u64) -> Option<Vec<u64>> {
-        let (written, passed) = (object.deadlines.written(&self.incarnations), object.passed(until));
+        let (written, passed) = (object.expiries.written(&self.incarnations), object.passed(until));
         let is_new = |dot| self.incarnations.time(dot) >= since;
         let is_hidden = |dot| written.at(dot) < passed;
-        let goes = |deadline: &Deadline| deadline.until <= until && is_new(deadline.dot);
-        let finds = object.deadlines.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
-        if !finds || object.deadlines.marks_after(until + 1).next().is_some() {
+        let goes = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
+        let finds = object.expiries.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
+        if !finds || object.expiries.marks_after(until + 1).next().is_some() {
             return None;
         }
         let hides_more = since > 0 && object.has(&|dot| is_hidden(dot) && !is_new(dot));
-        let kept = object.deadlines.iter().filter(|deadline| !goes(deadline)).map(|deadline| deadline.until);
+        let kept = object.expiries.iter().filter(|expiry| !goes(expiry)).map(|expiry| expiry.until);
         Some(kept.chain(hides_more.then_some(passed)).collect())
     }
 
-    /// Forgets times of changes that no deadline needs any more.
+    /// Forgets times of changes that no expiry needs any more.
     fn forget_times(&mut self, since: u64, until: u64) {
         let away = if since == 0 { until } else { since };
-        let needed = until.min(away).min(self.keys.first_deadline());
+        let needed = until.min(away).min(self.keys.first_expiry());
         self.incarnations.forget_times(needed.saturating_sub(TIMES));
     }
 }

@@ -149,28 +149,28 @@ impl Store {
     pub(crate) fn flush(&mut self) -> bool {
         let is_possible = self.may_flush && self.format >= Change::Flush.format();
         if is_possible {
-            let passed = self.passed_deadlines();
+            let passed = self.passed_expiries();
             // Pending steps disappear with their counters, and need no number.
             self.append(&Change::Flush);
             self.remove_all();
             self.recent.remove(self.incarnations.all_known(), &self.incarnations);
             for (key, since, until) in passed {
-                self.change(&Change::Deadline { key: Bytes::new(&key), since, until, keeps: Vec::new() });
+                self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
             }
         }
         is_possible
     }
 
-    /// Returns the deadlines that have passed, with the times since which they hold. They go on hiding older values, which can
+    /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older values, which can
     /// still arrive.
-    fn passed_deadlines(&self) -> Vec<(Vec<u8>, u64, u64)> {
+    fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
         let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
-        let deadline = |(_, name, object): (_, &[u8], &Object)| {
+        let expiry = |(_, name, object): (_, &[u8], &Object)| {
             let passed = object.passed(self.now);
-            let deadline = object.deadlines.iter().find(|deadline| deadline.until == passed)?;
-            Some((name.to_vec(), deadline.since, passed))
+            let expiry = object.expiries.iter().find(|expiry| expiry.until == passed)?;
+            Some((name.to_vec(), expiry.since, passed))
         };
-        keys.filter_map(deadline).collect()
+        keys.filter_map(expiry).collect()
     }
 
     /// Returns true if the store can apply a flush with this header: it remembers everything that the author had not seen.

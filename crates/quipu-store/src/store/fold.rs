@@ -32,7 +32,7 @@ impl Store {
         let scalar = match self.keys.content(at.key) {
             None | Some(Content::Tallies([_])) => return,
             // What has expired is not worth it.
-            Some(content) if content.deadline() <= self.now => return,
+            Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,
             // The sum would hide which steps it contains.
             Some(Content::Object(object)) if object.ids().is_some_and(Ids::excludes) => return,

@@ -386,9 +386,9 @@ impl Store {
 
     /// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and among these the
     /// higher epoch counts.
-    pub(crate) fn claim(&mut self, key: &[u8], value: &[u8], keeps_deadline: bool) {
+    pub(crate) fn claim(&mut self, key: &[u8], value: &[u8], keeps_expiry: bool) {
         let before = std::mem::replace(&mut self.decisions.are_made, true);
-        self.write(key, value, keeps_deadline);
+        self.write(key, value, keeps_expiry);
         self.decisions.are_made = before;
     }
 

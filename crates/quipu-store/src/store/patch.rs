@@ -24,7 +24,7 @@ const SAVED: usize = 1 << 10;
 
 impl Store {
     /// Writes bytes into a string from a position on, and returns its new length. Zeros fill a gap before them. The key keeps
-    /// its deadline.
+    /// its expiry.
     pub(crate) fn write_part(&mut self, key: &[u8], from: usize, bytes: &[u8]) -> usize {
         self.refresh(key);
         if self.format >= PATCHES && from > GAP && self.base_of(key).is_none() {
@@ -139,7 +139,7 @@ impl Store {
         }
     }
 
-    /// Returns the string under a key, and the one that a deadline hides.
+    /// Returns the string under a key, and the one that an expiry hides.
     fn strings_of(&self, key: &[u8]) -> impl Iterator<Item = &Scalar> {
         self.keys.content(key).and_then(Content::object).into_iter().flat_map(Object::strings)
     }

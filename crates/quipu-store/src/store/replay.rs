@@ -1,8 +1,8 @@
 //! The state of a store while it replays the commands of a Redis, the *source*.
 //!
-//! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A replayed deadline is
-//! therefore *held*. It is stored with its highest bit set, so that every site sees a deadline that never comes. The site that
-//! has held a deadline releases it when it no longer replays, which includes its next start.
+//! Only the source expires its keys: it may have extended a TTL by a command that has not arrived yet. A replayed expiry is
+//! therefore *held*. It is stored with its highest bit set, so that every site sees an expiry that never comes. The site that
+//! has held an expiry releases it when it no longer replays, which includes its next start.
 //!
 //! The source never sees what Quipu's clients change. The store notes those changes that a replayed command would undo.
 
@@ -12,11 +12,11 @@ use super::Store;
 use crate::change::Change;
 use crate::commands::RESERVED;
 use crate::content::Content;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::number::Number;
 use crate::types::Kind;
 
-/// The bit of a held deadline. Commands accept only deadlines below it.
+/// The bit of a held expiry. Commands accept only expiries below it.
 const HELD: u64 = 1 << 63;
 
 /// Maximum memory for the notes on clients' changes, in bytes.
@@ -25,16 +25,16 @@ const MAX_NOTES: usize = 64 << 20;
 /// Estimated memory of a note apart from its names, in bytes.
 const NOTE: usize = 200;
 
-/// Returns the time of a deadline, held or not.
-pub(crate) const fn real_deadline(deadline: u64) -> u64 {
-    if deadline == NEVER { NEVER } else { deadline & !HELD }
+/// Returns the time of an expiry, held or not.
+pub(crate) const fn real_expiry(expiry: u64) -> u64 {
+    if expiry == NEVER { NEVER } else { expiry & !HELD }
 }
 
 /// The changes of Quipu's clients to one key.
 #[derive(Default)]
 pub(crate) struct Note {
-    /// The source's deadline, if a client has replaced it.
-    pub(crate) deadline: Option<u64>,
+    /// The source's expiry, if a client has replaced it.
+    pub(crate) expiry: Option<u64>,
     /// The sums of increments of the string (`None`) and of fields.
     pub(crate) increments: BTreeMap<Option<Vec<u8>>, Number>,
     /// True if the list or sorted set has changed, so that its positions differ from the source's.
@@ -56,9 +56,9 @@ pub(crate) struct Replay {
     pub(crate) has_overflowed: bool,
     /// The number of flushes before the notes.
     flushes: u64,
-    /// The held deadline that was examined last, with its cell.
+    /// The held expiry that was examined last, with its cell.
     cursor: Option<(u64, u32)>,
-    /// True until all held deadlines have been examined after a replay.
+    /// True until all held expiries have been examined after a replay.
     is_releasing: bool,
 }
 
@@ -75,7 +75,7 @@ impl Replay {
         note.size += size;
         self.size += size;
         edit(note);
-        if note.deadline.is_none() && note.increments.is_empty() && !note.is_reordered {
+        if note.expiry.is_none() && note.increments.is_empty() && !note.is_reordered {
             self.forget(key);
         }
     }
@@ -102,29 +102,29 @@ impl Store {
         self.drop_flushed_notes();
     }
 
-    /// Ends a replay, and releases the deadlines that this site or a former member has held. Examines at most `most` keys.
-    /// Returns true if deadlines of the latest replay may remain. The host calls this regularly while nothing is replayed.
-    pub fn release_deadlines(&mut self, most: usize) -> bool {
+    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `most` keys.
+    /// Returns true if expiries of the latest replay may remain. The host calls this regularly while nothing is replayed.
+    pub fn release_expiries(&mut self, most: usize) -> bool {
         if self.replay.is_on {
             self.replay = Replay { is_releasing: true, ..Replay::default() };
         }
         let after = self.replay.cursor.unwrap_or((HELD - 1, u32::MAX));
         let (mut due, mut examined) = (Vec::new(), 0);
         for (place, name, object) in self.keys.hiding(0, after, NEVER).take(most) {
-            let mut held = object.deadlines.iter().filter(|deadline| deadline.until == place.0);
-            if held.all(|deadline| {
-                self.releases_for(self.incarnations.id(deadline.dot.incarnation()).node.as_str())
-            }) {
-                due.push((name.to_vec(), real_deadline(place.0)));
+            let mut held = object.expiries.iter().filter(|expiry| expiry.until == place.0);
+            if held
+                .all(|expiry| self.releases_for(self.incarnations.id(expiry.dot.incarnation()).node.as_str()))
+            {
+                due.push((name.to_vec(), real_expiry(place.0)));
             }
             (self.replay.cursor, examined) = (Some(place), examined + 1);
         }
         if examined < most {
             (self.replay.cursor, self.replay.is_releasing) = (None, false);
         }
-        for (key, deadline) in due {
+        for (key, expiry) in due {
             // A key whose time has passed expires as others do, so a concurrent extension still counts.
-            self.set_deadline(&key, deadline.max(self.now + 1));
+            self.set_expiry(&key, expiry.max(self.now + 1));
         }
         self.replay.is_releasing
     }
@@ -134,9 +134,9 @@ impl Store {
         site == self.id().node.as_str() || matches!(self.field(RESERVED, site.as_bytes()), Ok(None))
     }
 
-    /// Returns a command's deadline as it is stored.
-    pub(crate) fn held(&self, deadline: u64) -> u64 {
-        if self.replay.is_running { deadline.min(HELD - 2) | HELD } else { deadline }
+    /// Returns a command's expiry as it is stored.
+    pub(crate) fn held(&self, expiry: u64) -> u64 {
+        if self.replay.is_running { expiry.min(HELD - 2) | HELD } else { expiry }
     }
 
     /// Returns the note on a stored name.
@@ -144,12 +144,9 @@ impl Store {
         self.replay.notes.get(name)
     }
 
-    /// Returns true if a key has a held deadline.
+    /// Returns true if a key has a held expiry.
     pub(crate) fn is_held(&self, name: &[u8]) -> bool {
-        self.keys
-            .content(name)
-            .map(Content::deadline)
-            .is_some_and(|deadline| real_deadline(deadline) != deadline)
+        self.keys.content(name).map(Content::expiry).is_some_and(|expiry| real_expiry(expiry) != expiry)
     }
 
     /// Must be called before a change is applied.
@@ -189,14 +186,14 @@ impl Store {
             }
             _ => {}
         }
-        if !change.is_of_deadlines() {
+        if !change.is_of_expiries() {
             return;
         }
         if is_source && is_noted {
-            self.replay.edit(key, None, |note| note.deadline = None);
+            self.replay.edit(key, None, |note| note.expiry = None);
         } else if !is_source && self.is_held(key) {
-            let deadline = self.keys.content(key).map(|content| real_deadline(content.deadline()));
-            self.replay.edit(key, None, |note| note.deadline = deadline);
+            let expiry = self.keys.content(key).map(|content| real_expiry(content.expiry()));
+            self.replay.edit(key, None, |note| note.expiry = expiry);
         }
     }
 

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
-use quipu_rdb::{put_database, put_deadline, put_library};
+use quipu_rdb::{put_database, put_expiry, put_library};
 
 use super::Store;
 use crate::commands::RESERVED;
 use crate::content::Content;
 use crate::databases::{Places, key_at};
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::keyspace::Keyspace;
 
 /// The cost of skipping a key that is already written, in bytes of a piece's limit.
@@ -113,16 +113,16 @@ impl Store {
     }
 
     fn save_key(&self, save: &mut Save, name: &[u8], content: &Content<'_>) {
-        let deadline = content.deadline();
-        if name == RESERVED || !content.is_alive() || deadline <= self.now {
+        let expiry = content.expiry();
+        if name == RESERVED || !content.is_alive() || expiry <= self.now {
             return;
         }
         let database = save.places.database_of(name);
         if save.database.replace(database) != Some(database) {
             put_database(&mut save.bytes, database as u64);
         }
-        if deadline != NEVER {
-            put_deadline(&mut save.bytes, super::real_deadline(deadline));
+        if expiry != NEVER {
+            put_expiry(&mut save.bytes, super::real_expiry(expiry));
         }
         self.dump_to(&mut save.bytes, content, Some(key_at(name)));
     }
@@ -137,13 +137,13 @@ mod tests {
     use crate::testing::{call, say, store};
     use crate::{Reply, Store};
 
-    /// Returns a digest of each key, and its deadline.
+    /// Returns a digest of each key, and its expiry.
     fn shown(store: &mut Store) -> BTreeMap<Vec<u8>, ([u8; 20], Reply)> {
         let mut names = store.names();
         names.retain(|name| name != super::RESERVED && store.has(name));
         let shown = names.into_iter().map(|name| {
-            let deadline = call(store, &[b"PEXPIRETIME", &name]);
-            (name.clone(), (store.digest(&name), deadline))
+            let expiry = call(store, &[b"PEXPIRETIME", &name]);
+            (name.clone(), (store.digest(&name), expiry))
         });
         shown.collect()
     }
@@ -153,9 +153,9 @@ mod tests {
         store.set_time(1_000_000);
         while let Some(item) = reader.next_item().unwrap() {
             let Item::Value(piece) = item else { continue };
-            let (dump, deadline) = (seal_dump(piece.content, 10), piece.deadline.unwrap_or(0).to_string());
+            let (dump, expiry) = (seal_dump(piece.content, 10), piece.expiry.unwrap_or(0).to_string());
             store.select(usize::try_from(piece.database).unwrap()).unwrap();
-            let reply = call(&mut store, &[b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL"]);
+            let reply = call(&mut store, &[b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
             assert_eq!(reply, Reply::Status("OK".into()));
             store.select_all();
         }

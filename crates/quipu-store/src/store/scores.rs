@@ -46,7 +46,7 @@ impl Store {
         let content = self.keys.content(key);
         let total = content.and_then(|content| {
             let steps = content.part::<Scores>()?.steps_of(member, self.me)?;
-            let mark = content.object().map_or(0, |object| object.deadlines.mark_of(self.me));
+            let mark = content.object().map_or(0, |object| object.expiries.mark_of(self.me));
             (steps.last.number() > mark).then(|| steps.total.plus(&by))
         });
         let total = total.unwrap_or_else(|| by.clone());

@@ -301,7 +301,7 @@ impl Store {
         marker
     }
 
-    /// Returns true if this site's clock has reached the beginning of a generation. Until then, a deadline of an earlier stock could
+    /// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an earlier stock could
     /// remove a sale, and leave the marker and the pieces.
     fn has_reached(&self, generation: &str) -> bool {
         beginning_of(generation).is_none_or(|time| time <= self.now || time - self.now > MAX_WAIT)

@@ -89,7 +89,7 @@ impl Cluster {
     fn new(seed: u64) -> Self {
         let site = |index: usize| {
             let mut store = Store::new(ReplicaId::new(NodeName::new(&format!("s{index}")), seed), seed);
-            // Half of the clusters write the newest format, and use deadlines that pass.
+            // Half of the clusters write the newest format, and use expiries that pass.
             store.write_format(if seed.is_multiple_of(2) { OLDEST } else { FORMAT });
             store.set_time(10_000);
             Site { store, log: Vec::new(), read: [0; SITES], seen: [0; SITES] }
@@ -160,7 +160,7 @@ impl Cluster {
         format!("s{site} settles")
     }
 
-    /// Lets time pass at a site, or changes a key with deadlines. Removals of expired values may come too early: the sites must
+    /// Lets time pass at a site, or changes a key with expiries. Removals of expired values may come too early: the sites must
     /// converge all the same.
     fn expire(&mut self, site: usize) -> String {
         self.seal(site);

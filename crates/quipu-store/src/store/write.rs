@@ -5,12 +5,12 @@ use serde_bytes::Bytes;
 use super::{FRAME, Store, borrowed, note_watched};
 use crate::change::{Change, Target};
 use crate::content::Content;
-use crate::deadlines::NEVER;
+use crate::expiries::NEVER;
 use crate::incarnations::Dot;
 use crate::scalar::Digit;
 
 impl Store {
-    /// Gives a key a string as its only content, without a deadline.
+    /// Gives a key a string as its only content, without an expiry.
     pub(crate) fn set(&mut self, key: &[u8], value: &[u8]) {
         if self.decisions.are_made || !self.overwrite(key, value) {
             self.refresh(key);
@@ -19,7 +19,7 @@ impl Store {
     }
 
     /// Replaces the content of a key with a string.
-    pub(crate) fn write(&mut self, key: &[u8], value: &[u8], keeps_deadline: bool) {
+    pub(crate) fn write(&mut self, key: &[u8], value: &[u8], keeps_expiry: bool) {
         let hides = self.passed(key) > 0;
         let rank = self.rank(key);
         let steps = self.steps_under(key);
@@ -27,11 +27,11 @@ impl Store {
             at: Target::key(key),
             time: self.now + rank,
             value: Bytes::new(value),
-            keeps_deadline: keeps_deadline || hides,
+            keeps_expiry: keeps_expiry || hides,
             seen: borrowed(&steps),
         });
-        if hides && !keeps_deadline {
-            self.set_deadline(key, NEVER);
+        if hides && !keeps_expiry {
+            self.set_expiry(key, NEVER);
         }
     }
 
@@ -70,7 +70,7 @@ impl Store {
         }
     }
 
-    /// Does the same with one search for the key, if it has a written string without a deadline and nothing else. Most keys
+    /// Does the same with one search for the key, if it has a written string without an expiry and nothing else. Most keys
     /// are like that. Returns false otherwise.
     fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
@@ -80,7 +80,7 @@ impl Store {
             return false;
         }
         let (at, value) = (Target::key(key), Bytes::new(value));
-        self.append(&Change::Write { at, time: self.now, value, keeps_deadline: false, seen: Vec::new() });
+        self.append(&Change::Write { at, time: self.now, value, keeps_expiry: false, seen: Vec::new() });
         note_watched(&mut self.watched, key);
         if self.changes.len() > FRAME {
             self.seal();

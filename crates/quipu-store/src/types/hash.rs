@@ -42,7 +42,7 @@ impl Default for Fields {
 }
 
 impl Fields {
-    /// Applies a change of one field. Its key has no deadline.
+    /// Applies a change of one field. Its key has no expiry.
     pub(crate) fn apply_to(
         &mut self,
         field: &[u8],

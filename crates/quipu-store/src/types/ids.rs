@@ -253,7 +253,7 @@ impl Part for Ids {
         }
     }
 
-    /// No deadline hides ids.
+    /// No expiry hides ids.
     fn has(&self, _: &dyn Fn(Dot) -> bool) -> bool {
         false
     }

@@ -145,7 +145,7 @@ pub(crate) trait Part {
     /// Returns true if a change is part of the content for which `test` is true.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
 
-    /// Takes the content out that is old: a deadline hides it, but not the rest. The part has both kinds. Hashes depend on
+    /// Takes the content out that is old: an expiry hides it, but not the rest. The part has both kinds. Hashes depend on
     /// `seed`.
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self
     where

@@ -248,7 +248,7 @@ fn readers_see_the_previous_string_until_they_can_see_the_next() {
 }
 
 #[test]
-fn the_later_deadline_counts_and_persist_is_the_latest() {
+fn the_later_expiry_counts_and_persist_is_the_latest() {
     case("SET k v", "EXPIRE k 100", "EXPIRE k 500", "TTL k", "500");
     case("SET k v", "EXPIRE k 100", "PERSIST k", "TTL k", "100");
     case("SET k v; EXPIRE k 50", "EXPIRE k 100", "PERSIST k", "TTL k", "-1");
@@ -256,7 +256,7 @@ fn the_later_deadline_counts_and_persist_is_the_latest() {
 }
 
 #[test]
-fn a_value_does_not_get_the_deadline_of_another() {
+fn a_value_does_not_get_the_expiry_of_another() {
     case("", "SET k v", "SET k w EX 100", "TTL k", "-1");
     case("SET k u EX 50", "SET k v", "EXPIRE k 100", "TTL k", "-1");
     case("", "SET k v EX 500", "SET k w EX 100", "TTL k", "500");

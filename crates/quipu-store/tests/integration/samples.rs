@@ -33,10 +33,10 @@ fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
     while let Some(item) = reader.next_item().unwrap() {
         let Item::Value(piece) = item else { continue };
         let database = usize::try_from(piece.database).unwrap();
-        let deadline = piece.deadline.unwrap_or(0).to_string();
+        let expiry = piece.expiry.unwrap_or(0).to_string();
         let dump = seal_dump(piece.content, u16::try_from(reader.version()).unwrap());
         store.select(database).unwrap();
-        let reply = call(store, &[b"RESTORE", &piece.key, deadline.as_bytes(), &dump, b"ABSTTL"]);
+        let reply = call(store, &[b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
         let key = String::from_utf8(piece.key).unwrap();
         assert_eq!(reply, Reply::Status("OK".into()), "{key}");
         keys.push((database, key));

@@ -54,7 +54,7 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
         for store in [&mut paris, &mut tokyo, &mut again] {
             store.set_time(NOW + 5000);
         }
-        assert!(!tokyo.release_deadlines(10) && tokyo.take_frames().next().is_none());
+        assert!(!tokyo.release_expiries(10) && tokyo.take_frames().next().is_none());
         replay_all(&mut paris, "PEXPIREAT long 1009000 GT");
         send(&mut paris, &mut [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "EXISTS long short moved"), "3");
@@ -67,8 +67,8 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
                 &mut tokyo
             }
         };
-        assert_eq!(last.release_deadlines(2), ending == "end");
-        assert!(!last.release_deadlines(2));
+        assert_eq!(last.release_expiries(2), ending == "end");
+        assert!(!last.release_expiries(2));
         last.set_time(NOW + 5001);
         assert_eq!([shown(last, "KEYS *"), shown(last, "PTTL long")], ["long", "3999"], "{ending}");
         last.set_time(NOW + 9000);

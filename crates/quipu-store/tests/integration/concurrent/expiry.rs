@@ -1,4 +1,4 @@
-//! Deadlines that pass while two sites are apart, since format 5.
+//! Expiries that pass while two sites are apart, since format 5.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Store};
@@ -75,8 +75,8 @@ fn what_has_expired_at_both_sites_stays_away() {
 }
 
 #[test]
-fn what_is_written_after_a_deadline_is_kept() {
-    // The other site does not know the deadline.
+fn what_is_written_after_a_expiry_is_kept() {
+    // The other site does not know the expiry.
     let apart = |new| [(0, 0, "EXPIRE k 5"), (1, 20, new)];
     check("SADD k x", &apart("SADD k new"), "SMEMBERS k", "{new}");
     check("HSET k f 1", &apart("HSET k g 2"), "HGETALL k", "{2 g}");
@@ -89,7 +89,7 @@ fn what_is_written_after_a_deadline_is_kept() {
     assert_eq!(run("INCRBY k 10", 0, "INCR k", "GET k"), ["11", "11"]);
     assert_eq!(run("PFADD k x", 1, "PFADD k a b", "PFCOUNT k"), ["2", "2"]);
     assert_eq!(run("PFADD k x", 0, "PFADD k a b", "PFCOUNT k"), ["3", "3"]);
-    // The other site's deadline was set before the new value was written, and has passed.
+    // The other site's expiry was set before the new value was written, and has passed.
     let apart = [(1, 1, "EXPIRE k 8"), (0, 10, "SADD k new")];
     check("SADD k x; EXPIRE k 5", &apart, "SMEMBERS k", "{new}");
 }
@@ -190,7 +190,7 @@ fn a_copy_has_the_hidden_values_and_the_times() {
     assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k2"))), ["8", "8"]);
 }
 
-/// Copies a key in which the other site's old values come after newer ones. After `before` pieces, a deadline of that site sets them
+/// Copies a key in which the other site's old values come after newer ones. After `before` pieces, an expiry of that site sets them
 /// aside, and after the copy it is prolonged. Returns the source and its copy, unless the copy has fewer pieces.
 fn copy_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let mut sites = Sites::of(FORMAT);
@@ -252,7 +252,7 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
     let mut sites = Sites::of(OLDEST);
     lines("INCR k; EXPIRE k 5").for_each(|line| _ = sites.call(0, line));
     sites.heal();
-    // This site would remove its deadline by itself, but it never learns of the removal.
+    // This site would remove its expiry by itself, but it never learns of the removal.
     sites.call(0, "PERSIST k");
     sites.call(1, "DEL k");
     for frame in sites.stores[0].take_frames().collect::<Vec<_>>() {
@@ -280,7 +280,7 @@ fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_
 }
 
 #[test]
-fn a_call_gives_up_if_too_many_deadlines_are_not_known_everywhere() {
+fn a_call_gives_up_if_too_many_expiries_are_not_known_everywhere() {
     let mut store = Store::new(ReplicaId::new(NodeName::new("a"), 1), 1);
     store.write_format(FORMAT);
     store.set_time(BEGIN);
@@ -293,7 +293,7 @@ fn a_call_gives_up_if_too_many_deadlines_are_not_known_everywhere() {
     let known = store.version();
     (0..100).for_each(|key| set(&mut store, &key.to_string(), "5"));
     store.set_time(BEGIN + 60_000);
-    // The other site has returned, and lacks 100 deadlines that are earlier than the known one.
+    // The other site has returned, and lacks 100 expiries that are earlier than the known one.
     assert_eq!(store.expire(0, BEGIN + 60_000, &known, 10), 0);
     assert_eq!(store.expire(0, BEGIN + 60_000, &known, 11), 1);
 }

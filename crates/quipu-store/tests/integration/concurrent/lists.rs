@@ -89,7 +89,7 @@ fn an_element_that_both_sites_take_is_removed_once() {
 }
 
 #[test]
-fn a_list_whose_only_element_goes_round_keeps_its_deadline() {
+fn a_list_whose_only_element_goes_round_keeps_its_expiry() {
     let mut sites = Sites::of(FORMAT);
     for line in ["RPUSH l a", "EXPIRE l 1000", "RPOPLPUSH l l"] {
         sites.call(0, line);

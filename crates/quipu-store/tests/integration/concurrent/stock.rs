@@ -94,7 +94,7 @@ fn an_addition_beside_a_removal_is_shown_as_lost() {
 }
 
 #[test]
-fn a_sale_after_an_unknown_deadline_brings_no_pieces_back() {
+fn a_sale_after_an_unknown_expiry_brings_no_pieces_back() {
     let mut sites = shops();
     sites.call(1, "PEXPIRE k 1000");
     sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 2000));
@@ -103,7 +103,7 @@ fn a_sale_after_an_unknown_deadline_brings_no_pieces_back() {
     assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
 }
 
-/// The deadline would remove the sale, and leave the gift.
+/// The expiry would remove the sale, and leave the gift.
 #[test]
 fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
     let mut sites = shops();
@@ -162,7 +162,7 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
 }
 
 #[test]
-fn no_mix_of_removals_and_deadlines_makes_pieces() {
+fn no_mix_of_removals_and_expiries_makes_pieces() {
     for seed in 0..60 {
         let (mut sites, mut rng) = (shops(), fastrand::Rng::with_seed(seed));
         // Each addition, the sites that know it, and true once a removal has seen it.

@@ -1,15 +1,15 @@
-//! The deadlines of a key.
+//! The expiries of a key.
 //!
-//! A deadline hides the values that were written before it. It does not hide later ones, so a key can have values of both
-//! kinds. Two rules decide whether a deadline counts:
+//! An expiry hides the values that were written before it. It does not hide later ones, so a key can have values of both
+//! kinds. Two rules decide whether an expiry counts:
 //!
-//! - Of concurrent deadlines the latest counts: one that has passed does not hide what another one had prolonged before.
-//!   `SET` and `PERSIST` give a key a deadline that never comes.
-//! - A *mark* is a deadline that was set when it had already passed. With it a site says that it writes to a key that has
+//! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had prolonged before.
+//!   `SET` and `PERSIST` give a key an expiry that never comes.
+//! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a key that has
 //!   expired, and since when. Otherwise the times of changes are rounded down, and the new value could seem too old.
 //!
-//! Changes of format 4 have no times. They count as older than any deadline, and their deadlines as set at the same time.
-//! The latest deadline then hides everything, which is the rule of the releases that write this format.
+//! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the same time.
+//! The latest expiry then hides everything, which is the rule of the releases that write this format.
 
 use std::ops::Range;
 
@@ -18,22 +18,22 @@ use smallvec::SmallVec;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::lean;
 
-/// A deadline that never comes.
+/// An expiry that never comes.
 pub(crate) const NEVER: u64 = u64::MAX;
 
-/// One deadline of a key. Times are in milliseconds since 1970.
+/// One expiry of a key. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Deadline {
+pub(crate) struct Expiry {
     /// The change that set it.
     pub(crate) dot: Dot,
-    /// The time since which this deadline, or one that it replaced, has kept the key alive.
+    /// The time since which this expiry, or one that it replaced, has kept the key alive.
     pub(crate) since: u64,
     pub(crate) until: u64,
 }
 
-/// All deadlines of a key that no later one has replaced.
+/// All expiries of a key that no later one has replaced.
 #[derive(Clone, Default)]
-pub(crate) struct Deadlines(SmallVec<[Deadline; 1]>);
+pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
 
 /// The times at which the values of one key were written.
 pub(crate) struct Written<'a> {
@@ -51,31 +51,31 @@ impl Written<'_> {
     }
 }
 
-impl Deadline {
+impl Expiry {
     const fn is_mark(&self) -> bool {
         self.since >= self.until
     }
 }
 
-impl Deadlines {
+impl Expiries {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Deadline> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Expiry> {
         self.0.iter()
     }
 
-    /// Returns the only deadline, if it never comes.
+    /// Returns the only expiry, if it never comes.
     #[inline]
-    pub(crate) fn never_mut(&mut self) -> Option<&mut Deadline> {
+    pub(crate) fn never_mut(&mut self) -> Option<&mut Expiry> {
         match &mut self.0[..] {
             [one] if one.until == NEVER => Some(one),
             _ => None,
         }
     }
 
-    /// Returns the first deadline after `time` that counts, or [`NEVER`].
+    /// Returns the first expiry after `time` that counts, or [`NEVER`].
     #[inline]
     pub(crate) fn next(&self, time: u64) -> u64 {
         match &self.0[..] {
@@ -85,35 +85,35 @@ impl Deadlines {
         }
     }
 
-    /// Returns the last deadline up to `time` that counts, or 0.
+    /// Returns the last expiry up to `time` that counts, or 0.
     pub(crate) fn last(&self, time: u64) -> u64 {
         self.counting().filter(|until| *until <= time).max().unwrap_or(0)
     }
 
-    /// Returns the deadlines that no other one had prolonged before.
+    /// Returns the expiries that no other one had prolonged before.
     fn counting(&self) -> impl Iterator<Item = u64> {
-        let prolongs = |other: &Deadline, until| other.since < until && until < other.until;
-        // A mark repeats a deadline that somebody may have replaced.
-        let set = self.0.iter().filter(|deadline| !deadline.is_mark() && deadline.until != NEVER);
-        let untils = set.map(|deadline| deadline.until);
+        let prolongs = |other: &Expiry, until| other.since < until && until < other.until;
+        // A mark repeats an expiry that somebody may have replaced.
+        let set = self.0.iter().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
+        let untils = set.map(|expiry| expiry.until);
         untils.filter(move |until| !self.0.iter().any(|other| prolongs(other, *until)))
     }
 
-    /// Returns the passed deadlines that can still hide something, if `passed` is the last of them: the first, because other
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first, because other
     /// sites may know only that one, and the last of each incarnation. Its author may have replaced any other one by now. Another site
-    /// may have prolonged all later ones, so the first deadline after each value stays, too. `has` returns true if a value was
-    /// written in a range of times. It is only called for deadlines that would not stay otherwise.
+    /// may have prolonged all later ones, so the first expiry after each value stays, too. `has` returns true if a value was
+    /// written in a range of times. It is only called for expiries that would not stay otherwise.
     pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
-        let is_set = |deadline: &&Deadline| !deadline.is_mark() && deadline.until <= passed;
-        let is_last = |one: &&Deadline| {
+        let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
+        let is_last = |one: &&Expiry| {
             let mut others = self.0.iter().filter(is_set);
             !others.any(|other| other.dot.incarnation() == one.dot.incarnation() && other.until > one.until)
         };
-        let first = self.0.iter().map(|deadline| deadline.until).min().filter(|first| *first < passed);
-        let last = self.0.iter().filter(is_set).filter(is_last).map(|deadline| deadline.until);
+        let first = self.0.iter().map(|expiry| expiry.until).min().filter(|first| *first < passed);
+        let last = self.0.iter().filter(is_set).filter(is_last).map(|expiry| expiry.until);
         let mut kept: Vec<_> = first.into_iter().chain(last).chain((passed > 0).then_some(passed)).collect();
         let mut before = 0;
-        let mut set: Vec<_> = self.0.iter().filter(is_set).map(|deadline| deadline.until).collect();
+        let mut set: Vec<_> = self.0.iter().filter(is_set).map(|expiry| expiry.until).collect();
         lean::sort(&mut set);
         for until in set {
             if !kept.contains(&until) && has(before..until) {
@@ -128,13 +128,13 @@ impl Deadlines {
 
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> Written<'a> {
-        let marks = self.0.iter().filter(|deadline| deadline.is_mark());
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
         Written { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
     }
 
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, incarnations: &Incarnations) -> u64 {
-        let marks = self.0.iter().filter(|deadline| deadline.is_mark()).map(|mark| mark.since);
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark()).map(|mark| mark.since);
         marks.max().unwrap_or(0).max(incarnations.latest_time())
     }
 
@@ -146,7 +146,7 @@ impl Deadlines {
 
     /// Returns the time of the first mark, or 0.
     pub(crate) fn first_mark(&self) -> u64 {
-        let marks = self.0.iter().filter(|deadline| deadline.is_mark());
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
         marks.map(|mark| mark.since).min().unwrap_or(0)
     }
 
@@ -155,27 +155,27 @@ impl Deadlines {
         self.0.iter().filter(move |mark| mark.is_mark() && mark.since >= until).map(|mark| mark.dot)
     }
 
-    /// Removes the deadlines that the author had seen, except those at the times in `keeps`, and marks that were set after one
+    /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that were set after one
     /// of these.
     pub(crate) fn clear(&mut self, author: &Author<'_>, keeps: &[u64]) {
         if self.0.is_empty() {
             return;
         }
         let first = keeps.iter().copied().min().unwrap_or(NEVER);
-        self.0.retain(|deadline| {
-            let is_kept = keeps.contains(&deadline.until) || deadline.is_mark() && deadline.since >= first;
+        self.0.retain(|expiry| {
+            let is_kept = keeps.contains(&expiry.until) || expiry.is_mark() && expiry.since >= first;
             // A change can be applied for the second time.
-            deadline.dot != author.dot && (is_kept || !author.has_seen(deadline.dot))
+            expiry.dot != author.dot && (is_kept || !author.has_seen(expiry.dot))
         });
         self.0.shrink_to_fit();
     }
 
-    /// Adds a deadline. A mark replaces the earlier one of the same incarnation.
-    pub(crate) fn add(&mut self, deadline: Deadline) {
-        if deadline.is_mark() {
-            self.0.retain(|mark| !mark.is_mark() || mark.dot.incarnation() != deadline.dot.incarnation());
+    /// Adds an expiry. A mark replaces the earlier one of the same incarnation.
+    pub(crate) fn add(&mut self, expiry: Expiry) {
+        if expiry.is_mark() {
+            self.0.retain(|mark| !mark.is_mark() || mark.dot.incarnation() != expiry.dot.incarnation());
         }
-        self.0.push(deadline);
+        self.0.push(expiry);
     }
 }
 
@@ -183,17 +183,17 @@ impl Deadlines {
 mod tests {
     use super::*;
 
-    fn deadlines(all: &[(u64, u64)]) -> Deadlines {
-        let one = |(number, (since, until)): (u64, &(u64, u64))| Deadline {
+    fn expiries(all: &[(u64, u64)]) -> Expiries {
+        let one = |(number, (since, until)): (u64, &(u64, u64))| Expiry {
             dot: Dot::new(0, number),
             since: *since,
             until: *until,
         };
-        Deadlines((1..).zip(all).map(one).collect())
+        Expiries((1..).zip(all).map(one).collect())
     }
 
     #[test]
-    fn a_deadline_counts_unless_another_one_had_prolonged_the_key_before() {
+    fn a_expiry_counts_unless_another_one_had_prolonged_the_key_before() {
         for (all, next, last) in [
             (&[][..], NEVER, 0),
             (&[(0, 100)], 100, 100),
@@ -204,20 +204,20 @@ mod tests {
             (&[(0, 100), (150, NEVER)], 100, 100),
             (&[(0, 100), (100, 100)], 100, 100),
         ] {
-            let all = deadlines(all);
+            let all = expiries(all);
             assert_eq!((all.next(0), all.last(1000)), (next, last));
         }
-        assert_eq!(deadlines(&[(0, 100), (100, 500)]).next(100), 500);
-        let all = deadlines(&[(0, 100), (100, 200), (200, 300)]);
+        assert_eq!(expiries(&[(0, 100), (100, 500)]).next(100), 500);
+        let all = expiries(&[(0, 100), (100, 200), (200, 300)]);
         assert_eq!(all.kept(300, |_| false), [100, 300]);
         assert_eq!(all.kept(300, |times| times.contains(&150)), [100, 200, 300]);
     }
 
     #[test]
-    fn the_last_deadline_of_each_incarnation_stays_because_others_may_be_replaced() {
-        let mut all = deadlines(&[(0, 100), (100, 500)]);
+    fn the_last_expiry_of_each_incarnation_stays_because_others_may_be_replaced() {
+        let mut all = expiries(&[(0, 100), (100, 500)]);
         for (incarnation, until) in [(1, 200), (1, 300), (2, 700)] {
-            all.add(Deadline { dot: Dot::new(incarnation, until), since: 0, until });
+            all.add(Expiry { dot: Dot::new(incarnation, until), since: 0, until });
         }
         assert_eq!(all.kept(500, |_| false), [100, 300, 500]);
     }
