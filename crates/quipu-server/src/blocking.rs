@@ -8,7 +8,7 @@ use serde_bytes::ByteBuf;
 
 use crate::clock::now;
 use crate::goal::Goal;
-use crate::homes::copied;
+use crate::homes::last_snapshot;
 use crate::server::{Block, Server};
 use crate::session::{After, Session};
 
@@ -31,7 +31,7 @@ impl Session {
         let task = Task {
             key: ByteBuf::from(key),
             database: self.database,
-            commands: vec![copied(args)],
+            commands: vec![last_snapshot(args)],
             watched: None,
             user: server.limited_user(&self.client),
         };

@@ -175,18 +175,18 @@ impl Site {
     fn take(&mut self, message: &Message<'_>) {
         match message {
             Message::Frame(frame) => self.take_frame(frame),
-            Message::CopyHead(head) => {
+            Message::SnapshotHead(head) => {
                 if let Ok(store) = Store::restore(id("paris"), 7, &with_format(head)) {
                     self.store = store;
                 }
             }
-            Message::CopyPiece(piece) => {
+            Message::SnapshotPiece(piece) => {
                 self.is_copied = true;
                 let _ = self.store.add_piece(piece);
             }
             Message::Report { version, .. }
             | Message::Requests { version, .. }
-            | Message::CopyEnd(version) => {
+            | Message::SnapshotEnd(version) => {
                 if let Ok(version) = wire::decode::<VersionVector>(version) {
                     self.store.knows(&version);
                 }
@@ -218,18 +218,19 @@ impl Site {
         let frames: Vec<_> = self.store.take_frames().collect();
         let (mut from, mut pieces) = (Some(Cursor::default()), Vec::new());
         while let Some(place) = from {
-            let (piece, next) = self.store.copy_piece(place, 1 << 20);
+            let (piece, next) = self.store.snapshot_piece(place, 1 << 20);
             pieces.push(piece);
             from = next;
         }
-        let mut copy = Store::restore(id("tokyo"), 8, &self.store.copy_head()).expect("a copy of one's own");
+        let mut snapshot =
+            Store::restore(id("tokyo"), 8, &self.store.snapshot_head()).expect("a copy of one's own");
         for piece in pieces {
-            copy.add_piece(&piece).expect("a piece of one's own");
+            snapshot.add_piece(&piece).expect("a piece of one's own");
         }
-        let known = frames.iter().all(|frame| copy.receive(&frame.bytes).is_ok());
+        let known = frames.iter().all(|frame| snapshot.receive(&frame.bytes).is_ok());
         assert!(known, "a frame of one's own is damaged");
         self.call(&[b"FLUSHALL"]);
-        // A piece of a copy may hold changes whose frames have not arrived yet. Until then they cannot be removed.
+        // A piece of a snapshot may hold changes whose frames have not arrived yet. Until then they cannot be removed.
         assert!(self.is_copied || self.keys().is_empty());
     }
 
@@ -291,18 +292,19 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
         let log = frames.iter().flat_map(|frame| record(frame)).collect();
         return vec![joined(&frames), joined(&frames[..1]), log];
     }
-    let (version, head) = (wire::encode(&store.version()), store.copy_head());
+    let (version, head) = (wire::encode(&store.version()), store.snapshot_head());
     let version = Bytes::new(&version);
-    let (mut from, mut copy) = (Some(Cursor::default()), Message::CopyHead(Bytes::new(&head)).encode());
+    let (mut from, mut snapshot) =
+        (Some(Cursor::default()), Message::SnapshotHead(Bytes::new(&head)).encode());
     while let Some(place) = from {
-        let (piece, next) = store.copy_piece(place, 100);
-        copy.extend(Message::CopyPiece(Bytes::new(&piece)).encode());
+        let (piece, next) = store.snapshot_piece(place, 100);
+        snapshot.extend(Message::SnapshotPiece(Bytes::new(&piece)).encode());
         from = next;
     }
-    copy.extend(Message::CopyEnd(version).encode());
+    snapshot.extend(Message::SnapshotEnd(version).encode());
     let report = Message::Report { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
     let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
-    vec![copy, report.encode().into_iter().chain(frames).collect()]
+    vec![snapshot, report.encode().into_iter().chain(frames).collect()]
 }
 
 /// Commands whose changes have every form.

@@ -1,7 +1,7 @@
 //! The threads that write to the disk. Clients are served while they wait.
 //!
-//! One thread writes the log. A second one makes copies of the content and deletes old files, so that records of the log
-//! never wait behind a copy. [`quipu_site::data_dir`] has the rules of what may be confirmed.
+//! One thread writes the log. A second one makes snapshots of the content and deletes old files, so that records of the log
+//! never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
 //!
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
 //! therefore appends to the log itself while the threads have nothing to do.
@@ -34,7 +34,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Most bytes that the main thread writes itself.
 const SHORT: usize = 256 << 10;
 
-/// Most parts of a copy that may wait for the disk.
+/// Most parts of a snapshot that may wait for the disk.
 const PARTS: u64 = 4;
 
 /// A job for the thread that writes the log.
@@ -77,13 +77,13 @@ pub(crate) struct State {
     memory: AtomicU64,
     /// The positions at which the files of the log begin, ascending.
     logs: Mutex<Vec<u64>>,
-    /// One more than the position up to which the newest complete copy covers the log, or 0.
-    pub(crate) copied: AtomicU64,
+    /// One more than the position up to which the newest complete snapshot covers the log, or 0.
+    pub(crate) last_snapshot: AtomicU64,
     /// The size of that copy in bytes, or 0 if none was made since the start.
-    pub(crate) copy_size: AtomicU64,
-    /// The same position for the newest copy that ended, complete or not.
+    pub(crate) snapshot_size: AtomicU64,
+    /// The same position for the newest snapshot that ended, complete or not.
     pub(crate) ended: AtomicU64,
-    /// Number of parts of the copy that wait for the disk.
+    /// Number of parts of the snapshot that wait for the disk.
     pub(crate) parts: AtomicU64,
     problem: Mutex<Option<String>>,
     /// Errors that the operator was not told about yet, and the number of all errors.
@@ -133,7 +133,7 @@ impl Disk {
     /// Starts the threads. The writer has begun its file, unless that was a `problem`.
     pub(crate) fn start(
         writer: Writer<Directory>,
-        copy: Option<u64>,
+        snapshot: Option<u64>,
         fsync: Fsync,
         problem: Option<&io::Error>,
     ) -> Self {
@@ -146,7 +146,7 @@ impl Disk {
             worker.set_problem(Some(problem.to_string()));
         }
         spawn_thread(move || worker.run(&inbox));
-        let housekeeper = Housekeeper::new(directory, copy, Arc::clone(&state), jobs.clone());
+        let housekeeper = Housekeeper::new(directory, snapshot, Arc::clone(&state), jobs.clone());
         spawn_thread(move || housekeeper.run(&chore));
         let disk = Self { jobs, chores, state, progress, fsync };
         if problem.is_some() {
@@ -217,13 +217,13 @@ impl Disk {
 
     /// Hands work to the thread that keeps the directory complete and small.
     pub(crate) fn keep(&self, chore: Chore) {
-        if matches!(chore, Chore::CopyPart(_)) {
+        if matches!(chore, Chore::SnapshotPart(_)) {
             self.state.parts.fetch_add(1, Ordering::Relaxed);
         }
         let _ = self.chores.send(chore);
     }
 
-    /// True if the next part of a copy may be made.
+    /// True if the next part of a snapshot may be made.
     pub(crate) fn has_room(&self) -> bool {
         self.state.parts.load(Ordering::Relaxed) < PARTS
     }
@@ -253,17 +253,17 @@ impl Disk {
         lock(&self.state.logs).clone()
     }
 
-    /// Returns the position up to which the newest copy on disk covers the log, if one was made since the start.
-    pub(crate) fn copied(&self) -> Option<u64> {
-        self.state.copied.load(Ordering::Relaxed).checked_sub(1)
+    /// Returns the position up to which the newest snapshot on disk covers the log, if one was made since the start.
+    pub(crate) fn last_snapshot(&self) -> Option<u64> {
+        self.state.last_snapshot.load(Ordering::Relaxed).checked_sub(1)
     }
 
     /// Returns the size of that copy in bytes.
-    pub(crate) fn copy_size(&self) -> u64 {
-        self.state.copy_size.load(Ordering::Relaxed)
+    pub(crate) fn snapshot_size(&self) -> u64 {
+        self.state.snapshot_size.load(Ordering::Relaxed)
     }
 
-    /// Returns the same position for the newest copy that was completed or given up.
+    /// Returns the same position for the newest snapshot that was completed or given up.
     pub(crate) fn ended(&self) -> Option<u64> {
         self.state.ended.load(Ordering::Relaxed).checked_sub(1)
     }
@@ -316,8 +316,8 @@ impl State {
             memory: AtomicU64::default(),
             writer: Mutex::new(writer),
             logs: Mutex::new(logs),
-            copied: AtomicU64::default(),
-            copy_size: AtomicU64::default(),
+            last_snapshot: AtomicU64::default(),
+            snapshot_size: AtomicU64::default(),
             ended: AtomicU64::default(),
             parts: AtomicU64::default(),
             problem: Mutex::default(),

@@ -165,7 +165,7 @@ impl Server {
         }
     }
 
-    /// Publishes the events of keys that have expired since the last call, and tells clients that have copies. Each site does so
+    /// Publishes the events of keys that have expired since the last call, and tells clients that have snapshots. Each site does so
     /// for itself.
     pub(crate) fn report_expired(&mut self) {
         let now = self.site.store.now();

@@ -37,7 +37,7 @@ pub(crate) struct Eviction {
     wake: Rc<Notify>,
     /// The time at which the operator was told that memory is full.
     told: Option<u64>,
-    /// Other threads hold copies of this while they free large removed content.
+    /// Other threads hold snapshots of this while they free large removed content.
     freeing: Arc<()>,
 }
 
@@ -122,7 +122,7 @@ impl Server {
 
     fn evict(&mut self) -> Room {
         // A snapshot needs its memory only for a while, and an evicted key is gone at all sites.
-        if self.site.store.policy().0 == Policy::None || self.site.is_receiving_copy() {
+        if self.site.store.policy().0 == Policy::None || self.site.is_receiving_snapshot() {
             return Room::Full;
         }
         if self.log.disk().has_problem() {

@@ -1,4 +1,4 @@
-//! The thread that makes copies of the content, notes which files must be there, and deletes old ones.
+//! The thread that makes snapshots of the content, notes which files must be there, and deletes old ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,12 +21,12 @@ const NOTE_EVERY: Duration = Duration::from_secs(10);
 
 /// Work for the thread. It is done in order.
 pub(crate) enum Chore {
-    /// Begin a copy of the content.
-    BeginCopy,
-    /// Append a part to the copy.
-    CopyPart(Vec<u8>),
-    /// Complete the copy, which covers the log before this position.
-    EndCopy(u64),
+    /// Begin a snapshot of the content.
+    BeginSnapshot,
+    /// Append a part to the snapshot.
+    SnapshotPart(Vec<u8>),
+    /// Complete the snapshot, which covers the log before this position.
+    EndSnapshot(u64),
     /// Delete the files of the log that only hold records before this position.
     DropBefore(u64),
     /// Sync everything, and confirm it.
@@ -45,9 +45,14 @@ pub(crate) struct Housekeeper {
 }
 
 impl Housekeeper {
-    pub(crate) fn new(directory: Directory, copy: Option<u64>, state: Arc<State>, log: Sender<Job>) -> Self {
+    pub(crate) fn new(
+        directory: Directory,
+        snapshot: Option<u64>,
+        state: Arc<State>,
+        log: Sender<Job>,
+    ) -> Self {
         Self {
-            keeper: Keeper::new(directory, copy),
+            keeper: Keeper::new(directory, snapshot),
             state,
             log,
             noted: instant(),
@@ -74,19 +79,19 @@ impl Housekeeper {
 
     fn carry_out(&mut self, chore: Chore) {
         match chore {
-            Chore::BeginCopy => self.keeper.begin_copy(),
-            Chore::CopyPart(part) => {
+            Chore::BeginSnapshot => self.keeper.begin_snapshot(),
+            Chore::SnapshotPart(part) => {
                 self.keeper.add_part(&part);
                 self.state.parts.fetch_sub(1, Ordering::Relaxed);
                 // The next part can be made.
                 self.state.tell.send_modify(|_| {});
             }
-            Chore::EndCopy(position) => {
+            Chore::EndSnapshot(position) => {
                 self.sync_log();
-                let size = self.beside_the_log(|keeper| keeper.end_copy(position));
+                let size = self.beside_the_log(|keeper| keeper.end_snapshot(position));
                 if let Some(size) = size {
-                    self.state.copy_size.store(size, Ordering::Relaxed);
-                    self.state.copied.store(position + 1, Ordering::Relaxed);
+                    self.state.snapshot_size.store(size, Ordering::Relaxed);
+                    self.state.last_snapshot.store(position + 1, Ordering::Relaxed);
                     self.note();
                 }
                 if let Some(error) = self.keeper.take_error() {

@@ -172,10 +172,11 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
     write!(text, "maxmemory_policy:{policy}\r\nmem_fragmentation_ratio:{:.2}\r\n", memory.fragmentation())
 }
 
-/// Writes the state of the log. Redis calls it an AOF, and a copy of the content a rewrite.
+/// Writes the state of the log. Redis calls it an AOF, and a snapshot of the content a rewrite.
 fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
     let disk = server.log.disk();
-    let (bytes, copies) = (server.log.end() - server.log.begin(), u64::from(server.site.is_copying()));
+    let (bytes, snapshots) =
+        (server.log.end() - server.log.begin(), u64::from(server.site.is_snapshotting()));
     numbers(
         text,
         &[
@@ -184,9 +185,9 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
             ("log_bytes_not_written", disk.sent() - disk.written()),
             ("disk_errors", disk.errors()),
             ("aof_enabled", 1),
-            ("aof_rewrite_in_progress", copies),
+            ("aof_rewrite_in_progress", snapshots),
             ("aof_current_size", bytes),
-            ("aof_base_size", disk.copy_size()),
+            ("aof_base_size", disk.snapshot_size()),
             // Everything that was acknowledged is in the log.
             ("rdb_last_save_time", server.saves.last),
             ("rdb_changes_since_last_save", 0),
@@ -196,7 +197,7 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
     let problem = disk.problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
     write!(text, "aof_last_write_status:{}\r\n", status(problem.is_some()))?;
-    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(disk.copied() < disk.ended()))?;
+    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(disk.last_snapshot() < disk.ended()))?;
     let saved = status(server.saves.problem.is_some());
     write!(text, "rdb_last_bgsave_status:{saved}\r\nlog_problem:{}\r\n", problem.unwrap_or_default())
 }

@@ -59,7 +59,7 @@
 //! - `http/`: JSON over HTTP.
 //! - `homes.rs`: commands that another site runs. `home_watch.rs`: the state of homes, for the operator. `queues.rs`: the keys that
 //!   clients wait for. `ranges/`: keys that are spread over servers. `journal/`: the shared log in NATS.
-//! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes copies.
+//! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes snapshots.
 //!   `recovery.rs`, `files.rs`: the start from the data directory, and its files.
 //! - `link.rs`, `hello.rs`, `transfer.rs`: links between sites. `reports.rs`: their problems, and those
 //!   of the log, for the operator.
@@ -166,13 +166,13 @@ const MOST_LOOKS: usize = 16;
 /// Number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
 const ENOUGH: u64 = 1000;
 
-/// Least growth of the log, in bytes, after which a copy of the content is made.
-const COPY_AFTER: u64 = 64 << 20;
+/// Least growth of the log, in bytes, after which a snapshot of the content is made.
+const SNAPSHOT_AFTER: u64 = 64 << 20;
 
-/// Least time between the beginnings of two copies, in milliseconds.
-const COPY_EVERY: u64 = 10_000;
+/// Least time between the beginnings of two snapshots, in milliseconds.
+const SNAPSHOT_EVERY: u64 = 10_000;
 
-/// Size of the pieces in which a copy is made; clients are served between them.
+/// Size of the pieces in which a snapshot is made; clients are served between them.
 const PIECE: usize = 256 << 10;
 
 /// Most keys that the message about unsaved changes names.
@@ -213,7 +213,7 @@ pub enum StartError {
         error: OpenError,
     },
     /// The repaired directory lacks content that another site must send, and no site is given.
-    LacksCopy(PathBuf),
+    LacksSnapshot(PathBuf),
     /// The server cannot listen on an address.
     Listen {
         /// The address.
@@ -268,7 +268,7 @@ impl fmt::Display for StartError {
                 let path = path.display();
                 write!(f, "data directory `{path}`: {error}; recover it with `quipu repair {path}`")
             }
-            Self::LacksCopy(path) => write!(
+            Self::LacksSnapshot(path) => write!(
                 f,
                 "the repair of `{}` found no complete snapshot: give the address of another site with --peer, or \
                  repair the damaged directory with --alone",
@@ -412,7 +412,7 @@ fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>)
     spawn(essential(link::dial_all(Rc::clone(server), addresses)));
 }
 
-/// Commits the changes of each turn as one frame, and makes copies in pieces.
+/// Commits the changes of each turn as one frame, and makes snapshots in pieces.
 async fn commit_all(server: Rc<Handle>) {
     let changed = Rc::clone(&server.borrow().changed);
     loop {
@@ -429,7 +429,7 @@ async fn commit_all(server: Rc<Handle>) {
             }
         }
         server.borrow_mut().commit();
-        while server.borrow_mut().save_copy() {
+        while server.borrow_mut().save_snapshot() {
             yield_now().await;
         }
     }
@@ -443,7 +443,7 @@ async fn release_all(server: Rc<Handle>) {
         let mut server = server.borrow_mut();
         server.release();
         server.update_backlog();
-        if server.site.is_copying() {
+        if server.site.is_snapshotting() {
             server.changed.notify_one();
         }
         if server.site.has_unconfirmed() || server.site.take_withheld() {

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::reports::Level;
 use crate::server::{Client, Server};
 
-/// Files that the server needs beside the connections of clients: the log, copies, and links to other sites.
+/// Files that the server needs beside the connections of clients: the log, snapshots, and links to other sites.
 const OWN: u64 = 200;
 
 /// The number of unanswered keepalive probes after which a connection ends. As in Redis.

@@ -1,6 +1,6 @@
 //! The durable log: every frame that this site made or received, in the order in which it learned them.
 //!
-//! This is the main thread's side. [`quipu_site::data_dir`] describes the files. One of them is deleted once a copy of the
+//! This is the main thread's side. [`quipu_site::data_dir`] describes the files. One of them is deleted once a snapshot of the
 //! content replaces it and every member has its frames.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -88,7 +88,7 @@ impl FileLog {
         }
     }
 
-    /// Returns the memory that frames take, in bytes. The disk's thread has another copy of what is not synced yet.
+    /// Returns the memory that frames take, in bytes. The disk's thread has another snapshot of what is not synced yet.
     pub(crate) fn memory(&self) -> usize {
         let unsynced = self.end.saturating_sub(self.disk.synced()).max(self.disk.memory());
         let unsynced = usize::try_from(unsynced).unwrap_or(0);

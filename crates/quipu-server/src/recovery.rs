@@ -56,10 +56,10 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     if has_lost_manifest(&files).map_err(failed(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
-    let Found { mut content, tail, lacks_copy, is_torn, mut notes } =
+    let Found { mut content, tail, lacks_snapshot, is_torn, mut notes } =
         open(&files, me, incarnation).map_err(unreadable)?;
-    if lacks_copy && config.peers.is_empty() {
-        return Err(StartError::LacksCopy(dir.to_path_buf()));
+    if lacks_snapshot && config.peers.is_empty() {
+        return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
     if has_open_metrics && !config.is_local() {
         notes.push(WARNING.to_owned());
@@ -72,7 +72,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         let marked = data_dir::mark_behind(&files, true);
         marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
     }
-    let copy = tail.copy;
+    let snapshot = tail.snapshot;
     let mut writer = Writer::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
     // tries this again, and until then writes are refused.
@@ -80,7 +80,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
         written => written.err(),
     };
-    match identify(&writer, copy, content.store.directory(), config) {
+    match identify(&writer, snapshot, content.store.directory(), config) {
         Ok(numbers) => content.store.set_directories(numbers),
         // Without a number the site adds to no stock.
         Err(error) if is_full(&error) => content.store.set_directories(Vec::new()),
@@ -89,7 +89,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     let is_behind =
         is_torn || content.store.directory() == 0 || data_dir::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
-    let disk = Disk::start(writer, copy, config.fsync, problem.as_ref());
+    let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
     let log = FileLog::new(files, end, disk);
     Ok(Recovered { directory: content, log, site, former, lock, has_open_metrics, is_behind, notes })
 }
@@ -103,13 +103,13 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
 /// Returns the numbers of a directory that was just opened. Before that, writes its first list of files.
 fn identify(
     writer: &Writer<Directory>,
-    copy: Option<u64>,
+    snapshot: Option<u64>,
     new: u64,
     config: &Config,
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
     if !data_dir::has_manifest(files)? {
-        Keeper::new(files.clone(), copy).note(writer.logs(), writer.synced())?;
+        Keeper::new(files.clone(), snapshot).note(writer.logs(), writer.synced())?;
     }
     data_dir::identify(files, new, config.has_moved)
 }

@@ -126,8 +126,8 @@ mod tests {
     #[test]
     fn a_state_is_reported_when_it_changes() {
         let told = Rc::new(RefCell::new(Vec::new()));
-        let copy = Rc::clone(&told);
-        let tell = move |level, text| copy.borrow_mut().push(format!("{level}: {text}"));
+        let snapshot = Rc::clone(&told);
+        let tell = move |level, text| snapshot.borrow_mut().push(format!("{level}: {text}"));
         let mut reports = Reports::new(Rc::new(tell), Level::Warning);
         for reason in ["refused", "refused", "closed"] {
             reports.state("oslo", reason);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use quipu_site::{CopyStep, Effect, Input, Log, READERS, Refusal, Site};
+use quipu_site::{Effect, Input, Log, READERS, Refusal, Site, SnapshotStep};
 use quipu_store::{Command, RESERVED};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
@@ -292,12 +292,14 @@ impl Server {
             // The receiver lives as long as the server.
             Effect::Dial(address) => _ = self.dials.send(address),
             Effect::Journal(ask) => _ = self.asks.send(ask),
-            Effect::Copy(CopyStep::Begin) => {
-                self.log.disk().keep(Chore::BeginCopy);
+            Effect::Snapshot(SnapshotStep::Begin) => {
+                self.log.disk().keep(Chore::BeginSnapshot);
                 self.changed.notify_one();
             }
-            Effect::Copy(CopyStep::Part(part)) => self.log.disk().keep(Chore::CopyPart(part)),
-            Effect::Copy(CopyStep::End(position)) => self.log.disk().keep(Chore::EndCopy(position)),
+            Effect::Snapshot(SnapshotStep::Part(part)) => self.log.disk().keep(Chore::SnapshotPart(part)),
+            Effect::Snapshot(SnapshotStep::End(position)) => {
+                self.log.disk().keep(Chore::EndSnapshot(position))
+            }
             Effect::DropLogBefore(position) => self.log.forget(position),
             Effect::Confirmed => {
                 self.release();
@@ -402,10 +404,13 @@ impl Server {
         self.report_clock();
         self.report_expired();
         let disk = self.log.disk();
-        if let Some(ended) = disk.ended().filter(|ended| self.copied != Some(*ended)) {
-            let size = disk.copied().filter(|copied| *copied >= ended).map(|_| disk.copy_size());
-            self.copied = Some(ended);
-            self.step(Input::Copied(ended, size));
+        if let Some(ended) = disk.ended().filter(|ended| self.last_snapshot != Some(*ended)) {
+            let size = disk
+                .last_snapshot()
+                .filter(|last_snapshot| *last_snapshot >= ended)
+                .map(|_| disk.snapshot_size());
+            self.last_snapshot = Some(ended);
+            self.step(Input::SnapshotSaved(ended, size));
         }
         self.step(Input::Tick);
         self.commit();
@@ -431,13 +436,13 @@ impl Server {
         has_more
     }
 
-    /// Saves the next part of a copy. Returns false if there is none, or enough of them wait for the disk.
-    pub(crate) fn save_copy(&mut self) -> bool {
-        if self.has_script() || !self.site.is_copying() || !self.log.disk().has_room() {
+    /// Saves the next part of a snapshot. Returns false if there is none, or enough of them wait for the disk.
+    pub(crate) fn save_snapshot(&mut self) -> bool {
+        if self.has_script() || !self.site.is_snapshotting() || !self.log.disk().has_room() {
             return false;
         }
         self.commit();
-        self.step(Input::CopyRoom);
+        self.step(Input::SnapshotRoom);
         true
     }
 

@@ -60,7 +60,7 @@ pub(crate) struct Shard {
     /// True once the site had everything in the log that all sites share. Before that, clients could find an older state.
     pub(crate) is_current: bool,
     /// The latest copy whose end the site's machine knows.
-    pub(crate) copied: Option<u64>,
+    pub(crate) last_snapshot: Option<u64>,
     /// True while writes wait for a commit or for the disk, and the signal that they may continue.
     pub(crate) is_backlogged: Cell<bool>,
     pub(crate) backlog_cleared: Rc<Notify>,
@@ -112,7 +112,7 @@ impl Shard {
             eviction: Eviction::default(),
             expired: 0,
             is_current: false,
-            copied: None,
+            last_snapshot: None,
             is_backlogged: Cell::new(false),
             backlog_cleared: Rc::new(Notify::new()),
             changed: Rc::new(Notify::new()),

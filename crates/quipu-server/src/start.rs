@@ -17,7 +17,7 @@ use crate::reports::Reports;
 use crate::server::Server;
 use crate::shard::{Handle, Shard};
 use crate::tasks::spawn;
-use crate::{COPY_AFTER, COPY_EVERY, PIECE, StartError, clock, spawn_duties};
+use crate::{PIECE, SNAPSHOT_AFTER, SNAPSHOT_EVERY, StartError, clock, spawn_duties};
 
 /// A shard that was read from its directory.
 pub(crate) struct Opened {
@@ -54,8 +54,8 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     let is_new = content.store.version() == VersionVector::default();
     let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
     // Sites can have joined since the backup.
-    let is_copy = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
-    let leaves = config.alone && (is_copy || machine.members().len() > 1);
+    let is_snapshot = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
+    let leaves = config.alone && (is_snapshot || machine.members().len() > 1);
     if leaves {
         machine.leave(fastrand::u64(1..));
     }
@@ -115,8 +115,8 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         peers: config.peers.clone(),
         cluster: NonZeroU64::new(fastrand::u64(1..))
             .filter(|_| config.peers.is_empty() && config.log.is_none()),
-        copy_after: COPY_AFTER,
-        copy_every: COPY_EVERY,
+        snapshot_after: SNAPSHOT_AFTER,
+        snapshot_every: SNAPSHOT_EVERY,
         piece: PIECE,
         format: quipu_store::FORMAT,
     }

@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING`: messages about changed keys, for clients that keep copies of what they have read.
+//! `CLIENT TRACKING`: messages about changed keys, for clients that keep snapshots of what they have read.
 //!
 //! The store reports the changes. Those of other sites arrive there, too.
 
@@ -162,7 +162,7 @@ impl Server {
         }
     }
 
-    /// Tells the clients which of their copies are out of date. `author` is the client that has made the latest changes.
+    /// Tells the clients which of their snapshots are out of date. `author` is the client that has made the latest changes.
     #[inline]
     pub(crate) fn tell_stale(&mut self, author: Option<u64>) {
         if self.tracking.is_on()
@@ -172,7 +172,7 @@ impl Server {
         }
     }
 
-    /// Tells all clients that their copies are out of date, because this server hears no more about some keys.
+    /// Tells all clients that their snapshots are out of date, because this server hears no more about some keys.
     pub(crate) fn tell_all_stale(&mut self) {
         self.tell_readers(Stale { all: true, ..Stale::default() }, None);
     }

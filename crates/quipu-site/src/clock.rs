@@ -271,9 +271,9 @@ impl Site {
         if !self.is_clock_unverified() {
             if self.store.now() > now.saturating_add(CLOCKS_MOST) {
                 self.store.set_time_back(now);
-                // The latest copy can have the wrong time, and a start would begin with it.
+                // The latest snapshot can have the wrong time, and a start would begin with it.
                 if !self.is_loading() {
-                    self.copies.want();
+                    self.snapshots.want();
                 }
             }
             if has_moved || was_unverified {

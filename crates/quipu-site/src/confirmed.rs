@@ -52,7 +52,7 @@ pub(crate) mod tests {
     use quipu_store::{Frame, Replies};
 
     use super::*;
-    use crate::copies::tests::site;
+    use crate::snapshots::tests::site;
     use crate::{Effect, Entry, Input, MemoryLog, Message, Now};
 
     /// A log of which a part is written.

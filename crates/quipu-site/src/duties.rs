@@ -85,7 +85,7 @@ impl Site {
         }
     }
 
-    /// Releases the log that no site needs and that a copy covers. The journal keeps frames for the sites that use it.
+    /// Releases the log that no site needs and that a snapshot covers. The journal keeps frames for the sites that use it.
     fn drop_log(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
         let on_journal = self.members_on_journal();
         let is_known = |name: &NodeName| self.peers.contains_key(name) || on_journal.contains(name);
@@ -99,11 +99,11 @@ impl Site {
         if let Some(journal) = &mut self.journal {
             needed = needed.min(journal.needed(now.steady));
         }
-        out.push(Effect::DropLogBefore(needed.min(self.copies.newest())));
+        out.push(Effect::DropLogBefore(needed.min(self.snapshots.newest())));
     }
 
     /// Lets the store fold the steps of this site's earlier incarnations, once all members have them. A site without others could
-    /// be a copy of another such site, and both would fold the same steps.
+    /// be a snapshot of another such site, and both would fold the same steps.
     fn fold(&mut self, others: &[NodeName]) {
         let was_level = |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.was_level);
         if !others.is_empty()
@@ -119,7 +119,7 @@ impl Site {
     fn prepare_flushes(&mut self, others: &[NodeName]) {
         let is_level =
             |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.is_linked() && peer.was_level);
-        // A site without a disk may have nobody to ask, and a copy does not tell what the flush must leave.
+        // A site without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
         self.store.allow_flush(self.journal.is_none() && others.iter().all(is_level));
         if others.iter().all(|name| self.peers.contains_key(name)) {
             // A site can have flushed before it was forgotten, and return.
@@ -194,7 +194,7 @@ impl Site {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::copies::tests::site;
+    use crate::snapshots::tests::site;
     use crate::{Input, MemoryLog};
     use quipu_crdt::wire;
     use quipu_store::{FORMAT, RESERVED, Replies, keys_of};

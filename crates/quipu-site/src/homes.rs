@@ -176,7 +176,7 @@ impl Site {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::copies::tests::site;
+    use crate::snapshots::tests::site;
     use crate::{Effect, Input, MemoryLog};
 
     /// Lets two linked sites exchange what they know.

@@ -1,7 +1,7 @@
 //! Frames through a journal: a log that all sites share. An engine such as NATS JetStream keeps it.
 //!
 //! Each site appends its frames, and reads those of all others in one order. The journal takes the place of links for
-//! frames and copies. Everything else still goes over links. These rules make it safe:
+//! frames and snapshots. Everything else still goes over links. These rules make it safe:
 //!
 //! - **An append names the site's previous message.** The engine refuses it if that is no longer the site's last one. So the
 //!   frames of a site are in order, and an earlier process of the site cannot add to them.
@@ -9,19 +9,19 @@
 //!   which of its earlier messages have arrived.
 //! - **The engine can lose its end**, for example in a power cut, and then uses positions again. So each session compares the
 //!   last message that was read. If it is another one, the site reads all messages again and appends what is missing.
-//! - **Messages are removed only if the copy before the newest one covers them.** Sites that were online can then read on.
+//! - **Messages are removed only if the snapshot before the newest one covers them.** Sites that were online can then read on.
 //!
-//! `engine.rs` has the requests to the engine, and `copy.rs` the copies. `cluster.rs` says to which cluster a journal belongs, and
+//! `engine.rs` has the requests to the engine, and `snapshot.rs` the snapshots. `cluster.rs` says to which cluster a journal belongs, and
 //! `reader.rs` has the sites that only read it. `parts.rs` splits large contents, `loss.rs` handles messages that the engine has
 //! removed, and `heartbeats.rs` tells which members are absent.
 
 mod cluster;
-mod copy;
 mod engine;
 mod heartbeats;
 mod loss;
 mod parts;
 mod reader;
+mod snapshot;
 #[cfg(test)]
 mod tests;
 
@@ -39,10 +39,10 @@ use crate::site::{Effect, Now, Reason};
 pub use engine::{Ask, Posted, Told};
 pub(crate) use heartbeats::HEARTBEATS;
 
-use copy::{Copied, Saving};
 use heartbeats::Heartbeats;
 use loss::Loss;
 use parts::{Incoming, Outgoing, Received};
+use snapshot::{Saving, SnapshotState};
 
 /// The beginning of the address of a site that uses a journal. The world decides about the rest.
 pub const ON_JOURNAL: &str = "log:";
@@ -87,32 +87,32 @@ pub(crate) struct Journal {
     founder: Option<NodeName>,
     /// The number of the cluster to which the journal belongs, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
-    /// The newest frames in the message that is being appended, and true if it announces a copy.
+    /// The newest frames in the message that is being appended, and true if it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
     /// The remaining parts of that message.
     outgoing: Outgoing,
     /// The unfinished contents up to the last message that was read.
     parts: Incoming,
-    copied: Option<Copied>,
-    /// The checksum of the message up to which the copy goes that the session has found.
+    last_snapshot: Option<SnapshotState>,
+    /// The checksum of the message up to which the snapshot goes that the session has found.
     sum: Option<u32>,
-    /// The copy that is being read.
+    /// The snapshot that is being read.
     loading: Option<Box<Store>>,
-    /// True if the position of the copy means nothing: the engine has lost its end, but not the copy.
-    is_copy_ahead: bool,
-    /// True if the site lacks changes that only the copy has.
+    /// True if the position of the snapshot means nothing: the engine has lost its end, but not the snapshot.
+    is_snapshot_ahead: bool,
+    /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
-    /// True if the journal lacks changes that the log no longer has. Only a copy can bring them.
+    /// True if the journal lacks changes that the log no longer has. Only a snapshot can bring them.
     must_save: bool,
     saving: Option<Saving>,
-    /// [`Store::flushes`] when the newest copy began. A new site could not apply the flushes since then.
+    /// [`Store::flushes`] when the newest snapshot began. A new site could not apply the flushes since then.
     flushes: u64,
-    /// The size of the messages since the newest copy, and of that copy if this site has made it.
+    /// The size of the messages since the newest snapshot, and of that copy if this site has made it.
     grown: u64,
     size: u64,
-    /// The time since which the site has lacked changes of the newest copy.
+    /// The time since which the site has lacked changes of the newest snapshot.
     lacks: Option<u64>,
-    /// An earlier copy: its position and the time at which it was found.
+    /// An earlier snapshot: its position and the time at which it was found.
     covered: Option<(u64, u64)>,
     /// The next time at which the site does something by itself.
     next: u64,
@@ -126,7 +126,7 @@ enum Stage {
     Away,
     Beginning,
     Fencing,
-    /// The first part of the copy is being read.
+    /// The first part of the snapshot is being read.
     Choosing,
     Loading,
     /// The site reads up to the message that began the session.
@@ -144,9 +144,9 @@ struct Head<'a> {
     incarnation: ReplicaId,
     /// A number that makes the message another one than all others. Otherwise the loss of what came before could be overlooked.
     number: u64,
-    /// The newest copy that the site has made: its position and encoded version.
+    /// The newest snapshot that the site has made: its position and encoded version.
     #[serde(borrow)]
-    copied: Option<(u64, &'a Bytes)>,
+    last_snapshot: Option<(u64, &'a Bytes)>,
 }
 
 impl Journal {
@@ -168,10 +168,10 @@ impl Journal {
             appending: None,
             outgoing: Outgoing::new(),
             parts: Incoming::default(),
-            copied: None,
+            last_snapshot: None,
             sum: None,
             loading: None,
-            is_copy_ahead: false,
+            is_snapshot_ahead: false,
             must_load: false,
             must_save: false,
             saving: None,
@@ -210,7 +210,7 @@ impl Journal {
         self.progress.has(incarnation, version, now.steady, now.steady);
     }
 
-    /// Notes changes that were read in the journal or in its copy.
+    /// Notes changes that were read in the journal or in its snapshot.
     fn saw(&mut self, version: &VersionVector, now: Now) {
         self.seen.join(version);
         self.has(version, now);
@@ -218,7 +218,7 @@ impl Journal {
 
     /// Begins again, because the engine has lost messages.
     fn forget(&mut self, now: Now) {
-        (self.read, self.copied, self.kept) = ((0, None), None, (0, 0, now.steady));
+        (self.read, self.last_snapshot, self.kept) = ((0, None), None, (0, 0, now.steady));
         (self.seen, self.owner, self.parts) = (VersionVector::default(), 0, Incoming::default());
         self.begin_progress(now);
     }
@@ -247,7 +247,7 @@ impl Journal {
     /// Appends a content, in parts if it is large.
     fn append_all(&mut self, content: Vec<u8>, version: VersionVector, now: Now, out: &mut Vec<Effect>) {
         self.outgoing.begin(content);
-        let announces = self.copied.as_ref().is_some_and(|copied| copied.is_news);
+        let announces = self.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
         self.appending = Some((version, announces));
         self.append(now, out);
     }
@@ -297,7 +297,7 @@ impl Site {
                 }
                 journal.parts.refresh(now.steady);
                 if journal.only_reads {
-                    // A copy can cover the last message.
+                    // A snapshot can cover the last message.
                     (journal.stage, journal.fence) = (Stage::Choosing, last + 1);
                     return out.push(Effect::Journal(Ask::Load));
                 }
@@ -345,9 +345,12 @@ impl Site {
             journal.messages
         });
         let number = number.unwrap_or_default();
-        let copied = self.journal.as_mut().and_then(|journal| journal.copied.as_ref()?.to_announce());
-        let copied = copied.as_ref().map(|(position, version)| (*position, Bytes::new(version)));
-        postcard::to_allocvec(&Head { cluster, incarnation, number, copied }).expect("a head can be encoded")
+        let last_snapshot =
+            self.journal.as_mut().and_then(|journal| journal.last_snapshot.as_ref()?.to_announce());
+        let last_snapshot =
+            last_snapshot.as_ref().map(|(position, version)| (*position, Bytes::new(version)));
+        postcard::to_allocvec(&Head { cluster, incarnation, number, last_snapshot })
+            .expect("a head can be encoded")
     }
 
     fn note_appended(&mut self, position: u64, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
@@ -359,8 +362,8 @@ impl Site {
         }
         if let Some((version, announces)) = journal.appending.take() {
             journal.has(&version, now);
-            if let Some(copied) = journal.copied.as_mut().filter(|_| announces) {
-                copied.is_news = false;
+            if let Some(last_snapshot) = journal.last_snapshot.as_mut().filter(|_| announces) {
+                last_snapshot.is_news = false;
             }
         }
         if journal.stage == Stage::Fencing {
@@ -392,7 +395,7 @@ impl Site {
         if sent.is_err() || journal.progress.lacks_forgotten(log, &version) {
             journal.must_save = true;
         }
-        let announces = journal.copied.as_ref().is_some_and(|copied| copied.is_news);
+        let announces = journal.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
         if !frames.is_empty() || announces || journal.is_heartbeat_due(now.steady) {
             let content = [self.journal_head(0), frames].concat();
             self.with_journal(|journal| journal.append_all(content, last, now, out));
@@ -404,10 +407,12 @@ impl Site {
             let sum = crc32fast::hash(&posted.message);
             let Some(journal) = &mut self.journal else { return };
             if posted.position == journal.read.0 && journal.read.1.is_some_and(|before| before != sum) {
-                let is_copied =
-                    journal.copied.as_ref().is_some_and(|copied| copied.position == posted.position);
+                let is_copied = journal
+                    .last_snapshot
+                    .as_ref()
+                    .is_some_and(|last_snapshot| last_snapshot.position == posted.position);
                 journal.forget(now);
-                (journal.is_copy_ahead, journal.loss.read) = (is_copied, 0);
+                (journal.is_snapshot_ahead, journal.loss.read) = (is_copied, 0);
                 return journal.end_session(now.steady);
             }
             if posted.position <= journal.read.0 {
@@ -441,10 +446,10 @@ impl Site {
         }
         let is_news = |journal: &Journal| journal.read.0 + u64::from(journal.only_reads) > journal.fence;
         let is_news = self.journal.as_ref().is_some_and(is_news);
-        // The first part of the copy has told what was there when the session began.
-        if let Some((position, version)) = head.copied.filter(|_| is_news) {
+        // The first part of the snapshot has told what was there when the session began.
+        if let Some((position, version)) = head.last_snapshot.filter(|_| is_news) {
             let version = wire::decode(version).map_err(|_| damaged(postcard::Error::SerdeDeCustom))?;
-            self.with_journal(|journal| journal.note_copy(position, version, false, now));
+            self.with_journal(|journal| journal.note_snapshot(position, version, false, now));
         }
         let (mut last, is_own) = (VersionVector::default(), head.incarnation == self.store.id());
         if is_own {

@@ -16,12 +16,12 @@
 //!         address: name.to_owned(),
 //!         peers: Vec::new(),
 //!         cluster: 1.try_into().ok(),
-//!         copy_after: 64 << 20,
-//!         copy_every: 10_000,
+//!         snapshot_after: 64 << 20,
+//!         snapshot_every: 10_000,
 //!         piece: 256 << 10,
 //!         format: FORMAT,
 //!     };
-//!     Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, 7)
+//!     Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
 //! };
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
 //! let hello = (paris.hello(1, Vec::new()), tokyo.hello(2, Vec::new()));
@@ -42,7 +42,7 @@
 //!
 //! A **site** is a member of a cluster, with a name. A **incarnation** is one start of a site. A **change** is one numbered effect
 //! on a key, and a **frame** holds the changes between two commits. The **log** holds frames in the order in which the
-//! site learned them. A **report** says what a site has. A **copy** is the whole content.
+//! site learned them. A **report** says what a site has. A **snapshot** is the whole content.
 //!
 //! # Code map
 //! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the log, as the machine sees it.
@@ -50,7 +50,7 @@
 //!   `values.rs`: values that only other sites have. `confirmed.rs`: what reports confirm.
 //! - `journal.rs`: frames through a log that all sites share, and sites that only read it.
 //! - `absence.rs`: members that are away. `clock.rs`: the site's time, if a host's clock is wrong.
-//! - `copies.rs`: saved, sent and received copies. `duties.rs`: periodic work. `members.rs`: names and addresses.
+//! - `snapshots.rs`: saved, sent and received snapshots. `duties.rs`: periodic work. `members.rs`: names and addresses.
 //! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
 //!   `requests.rs`: the way of a task to its home, and of the reply back. `queue.rs`: clients that wait for an element.
 //! - `trade.rs`: stocks, whose pieces move to the site that has buyers.
@@ -60,7 +60,6 @@
 mod absence;
 mod clock;
 mod confirmed;
-mod copies;
 pub mod data_dir;
 mod duties;
 mod homes;
@@ -73,6 +72,7 @@ mod progress;
 mod queue;
 mod requests;
 mod site;
+mod snapshots;
 mod tasks;
 mod trade;
 mod values;
@@ -86,7 +86,7 @@ pub use message::{Class, Divergence, Hello, Message};
 pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
 pub use site::{
-    CLOCKS_DIFFER, CopyStep, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site,
+    CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
 };
 pub use tasks::{Guard, Task, begins_batch};
 pub use waiting::Waiting;

@@ -68,7 +68,7 @@ impl Site {
         self.found(number);
         self.store.note_restored();
         // After damage to the earlier log, the site would be one of the old cluster again, and nobody would send what it lacks.
-        self.copies.want();
+        self.snapshots.want();
     }
 
     /// Writes this site's address into the list of members, unless it is already there. Others may have forgotten the site

@@ -27,12 +27,12 @@ pub enum Message<'a> {
     },
     /// A frame of the log.
     Frame(&'a Bytes),
-    /// The beginning of a copy of the content.
-    CopyHead(&'a Bytes),
-    /// The next part of the copy.
-    CopyPiece(&'a Bytes),
-    /// The copy is complete. Its content is valid once the store has this encoded version.
-    CopyEnd(&'a Bytes),
+    /// The beginning of a snapshot of the content.
+    SnapshotHead(&'a Bytes),
+    /// The next part of the snapshot.
+    SnapshotPiece(&'a Bytes),
+    /// The snapshot is complete. Its content is valid once the store has this encoded version.
+    SnapshotEnd(&'a Bytes),
     /// A message that a client published at the other site.
     Published {
         /// The channel.
@@ -160,7 +160,7 @@ impl<'a> Message<'a> {
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
         let content = match self {
-            Self::Frame(bytes) | Self::CopyHead(bytes) | Self::CopyPiece(bytes) => bytes.len(),
+            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotPiece(bytes) => bytes.len(),
             Self::Published { channel, payload } => channel.len() + payload.len(),
             _ => 48,
         };
@@ -255,9 +255,9 @@ mod tests {
             (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
-            (Message::CopyHead(bytes), Class::Data),
-            (Message::CopyPiece(bytes), Class::Data),
-            (Message::CopyEnd(bytes), Class::Data),
+            (Message::SnapshotHead(bytes), Class::Data),
+            (Message::SnapshotPiece(bytes), Class::Data),
+            (Message::SnapshotEnd(bytes), Class::Data),
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
             (Message::Lacks(bytes), Class::Request),
             (Message::Away { time: 0, members: Vec::new() }, Class::Request),

@@ -9,12 +9,12 @@ use quipu_store::{Cursor, Frame, OLDEST, Store, lean};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::copies::Rejoin;
 use crate::journal::ON_JOURNAL;
 use crate::log::Log;
 use crate::message::{Hello, Message};
 use crate::progress::Progress;
 use crate::site::{CLOCKS_DIFFER, Effect, IN_SYNC, Now, Reason};
+use crate::snapshots::Rejoin;
 
 pub use backlog::Backlog;
 
@@ -62,28 +62,28 @@ pub struct Peer {
     pub(crate) unlinked: Option<u64>,
     /// The site's clock when it last told which members have no link to it, and since when.
     pub(crate) away: (u64, BTreeMap<NodeName, u64>),
-    /// The copy that the site receives.
+    /// The snapshot that the site receives.
     pub(crate) sending: Sending,
     /// The version of that copy, and the end of the log when it began. The site may lack much until it has all of this.
-    pub(crate) copied: VersionVector,
-    copied_until: Option<u64>,
+    pub(crate) last_snapshot: VersionVector,
+    snapshot_until: Option<u64>,
     /// The time since which the site lacks changes that the log no longer has, or 0 if it needs a snapshot in any case.
     gap: Option<u64>,
     /// The number of the latest message about read keys that the site was sent.
     read: u64,
-    /// The copy that comes from the site.
+    /// The snapshot that comes from the site.
     pub(crate) receiving: Option<Box<Store>>,
     pub(crate) rejoin: Rejoin,
 }
 
-/// The state of a copy that a site receives.
+/// The state of a snapshot that a site receives.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Sending {
     #[default]
     Nothing,
-    /// The site needs a copy.
+    /// The site needs a snapshot.
     Wanted,
-    /// The next piece, the incarnation of the store that the copy comes from, and how often it had been flushed.
+    /// The next piece, the incarnation of the store that the snapshot comes from, and how often it had been flushed.
     Piece(Cursor, ReplicaId, u64),
 }
 
@@ -135,13 +135,13 @@ impl Peer {
     }
 
     /// Stops waiting for the site to confirm a snapshot, so that it gets another one if it still lacks changes.
-    pub(crate) fn forget_copy(&mut self) {
-        (self.copied, self.copied_until) = (VersionVector::default(), None);
+    pub(crate) fn forget_snapshot(&mut self) {
+        (self.last_snapshot, self.snapshot_until) = (VersionVector::default(), None);
     }
 
     /// Notes that no other site can supply what the site lacks, so that it gets a snapshot without the usual wait.
-    pub(crate) fn hasten_copy(&mut self) {
-        self.forget_copy();
+    pub(crate) fn hasten_snapshot(&mut self) {
+        self.forget_snapshot();
         self.gap = Some(0);
     }
 
@@ -226,11 +226,11 @@ impl Site {
             (peer.is_linked, peer.unlinked) = (false, Some(self.store.now()));
             peer.away = (0, BTreeMap::new());
             (peer.sending, peer.receiving, peer.gap) = (Sending::Nothing, None, None);
-            peer.forget_copy();
+            peer.forget_snapshot();
         }
     }
 
-    /// Sends this site's report and the frames that the peer lacks, or the next part of a copy.
+    /// Sends this site's report and the frames that the peer lacks, or the next part of a snapshot.
     pub(crate) fn send(
         &mut self,
         name: NodeName,
@@ -244,14 +244,14 @@ impl Site {
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) else { return Ok(()) };
         if !matches!(peer.sending, Sending::Nothing) {
             if matches!(peer.sending, Sending::Wanted) {
-                peer.copied_until = Some(log.end());
+                peer.snapshot_until = Some(log.end());
             }
             peer.is_idle = peer.backlog.has_data;
-            return if peer.is_idle { Ok(()) } else { self.send_copy(name, room, out) };
+            return if peer.is_idle { Ok(()) } else { self.send_snapshot(name, room, out) };
         }
-        // After a copy, the site writes as a new incarnation, and its progress begins anew.
-        let has_copy = peer.progress.version().includes(&peer.copied);
-        if let Some(until) = peer.copied_until.filter(|_| has_copy) {
+        // After a snapshot, the site writes as a new incarnation, and its progress begins anew.
+        let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
+        if let Some(until) = peer.snapshot_until.filter(|_| has_snapshot) {
             peer.progress.pass(until);
         }
         let has = |flush: &Frame| peer.progress.version().of(flush.incarnation) >= flush.last;
@@ -293,7 +293,7 @@ impl Site {
     ) -> bool {
         let (me, sendable) = (self.name(), self.sendable(log));
         let Some(peer) = self.peers.get_mut(&name) else { return true };
-        let has_copy = peer.progress.version().includes(&peer.copied);
+        let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
         if peer.is_on_journal {
             peer.is_idle = true;
             if peer.progress.pass_known(log).is_ok() {
@@ -311,7 +311,7 @@ impl Site {
         };
         let Ok(size) = peer.progress.next(log, (me, sendable), now.steady, room, &mut send) else {
             peer.is_idle = true;
-            if has_copy && !self.is_loading() {
+            if has_snapshot && !self.is_loading() {
                 let problem = format!(
                     "the log of {me} cannot be read, and {name} lacks a part of it: it receives a full snapshot"
                 );
@@ -351,15 +351,15 @@ impl Site {
     }
 
     /// Returns true if a site lacks changes that the log no longer has, and nobody else has sent them for a while. This
-    /// happens if the site was forgotten and returns, or if its directory is an old copy.
+    /// happens if the site was forgotten and returns, or if its directory is an old snapshot.
     fn has_gap(&mut self, name: NodeName, log: &impl Log, now: Now) -> bool {
         let (is_loading, version) = (self.is_loading(), self.store.version());
         let Some(peer) = self.peers.get_mut(&name) else { return false };
-        let has_copy = peer.progress.version().includes(&peer.copied);
+        let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
         if is_loading && peer.gap == Some(0) {
             return false;
         }
-        if is_loading || !has_copy || !peer.progress.lacks_forgotten(log, &version) {
+        if is_loading || !has_snapshot || !peer.progress.lacks_forgotten(log, &version) {
             peer.gap = None;
             return false;
         }
@@ -432,9 +432,9 @@ impl Site {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 self.note_answer(name, stock, number, version);
             }
-            Message::CopyHead(head) => self.receive_head(name, head).map_err(|_| damaged())?,
-            Message::CopyPiece(piece) => self.receive_piece(name, piece).map_err(|_| damaged())?,
-            Message::CopyEnd(version) => {
+            Message::SnapshotHead(head) => self.receive_head(name, head).map_err(|_| damaged())?,
+            Message::SnapshotPiece(piece) => self.receive_piece(name, piece).map_err(|_| damaged())?,
+            Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| damaged())?;
                 self.receive_end(name, target, log, now, out)?;
             }

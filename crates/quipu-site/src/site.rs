@@ -9,13 +9,13 @@ use quipu_store::{FrameError, Store};
 
 use crate::clock::Clock;
 use crate::confirmed::Confirmed;
-use crate::copies::Copies;
 use crate::homes::Readiness;
 use crate::journal::{Ask, Journal, ON_JOURNAL, Told};
 use crate::log::Log;
 use crate::peer::Peer;
 use crate::queue::Queue;
 use crate::requests::{Outcome, Requests};
+use crate::snapshots::Snapshots;
 use crate::tasks::Guard;
 use crate::trade::Trade;
 use crate::values::Asked;
@@ -34,10 +34,10 @@ pub struct Site {
     pub(crate) peers: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     pub(crate) forgotten: BTreeMap<NodeName, VersionVector>,
-    pub(crate) copies: Copies,
+    pub(crate) snapshots: Snapshots,
     /// The reason for which some commands are refused.
     refusal: Option<Refusal>,
-    /// The version that the content must reach after a copy replaced it.
+    /// The version that the content must reach after a snapshot replaced it.
     pub(crate) target: Option<VersionVector>,
     /// The version at the start, until the site may fold what it holds of earlier incarnations.
     pub(crate) at_start: Option<VersionVector>,
@@ -52,7 +52,7 @@ pub struct Site {
     pub(crate) asked: BTreeMap<Vec<u8>, Asked>,
     /// The wall clock soon after the start.
     pub(crate) started: Option<u64>,
-    /// The time from which the site may ask for a copy of the content.
+    /// The time from which the site may ask for a snapshot of the content.
     pub(crate) next_ask: u64,
     pub(crate) requests: Requests,
     pub(crate) queue: Queue,
@@ -75,11 +75,11 @@ pub struct Settings {
     pub peers: Vec<String>,
     /// The number of the cluster that the site founds if its directory is empty. Without one it joins the cluster of `peers`.
     pub cluster: Option<std::num::NonZeroU64>,
-    /// Least growth of the log after which a copy of the content is saved.
-    pub copy_after: u64,
-    /// Least time between the beginnings of two saved copies, in milliseconds. A copy can fail if the disk is full.
-    pub copy_every: u64,
-    /// Approximate size of the pieces in which a copy is saved, in bytes.
+    /// Least growth of the log after which a snapshot of the content is saved.
+    pub snapshot_after: u64,
+    /// Least time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
+    pub snapshot_every: u64,
+    /// Approximate size of the pieces in which a snapshot is saved, in bytes.
     pub piece: usize,
     /// The newest format that the site reads and writes: [`quipu_store::FORMAT`], except in a simulation of an older release.
     pub format: u8,
@@ -91,8 +91,8 @@ pub struct Opened {
     pub store: Store,
     /// Frames of the log that still wait for others.
     pub waiting: Waiting,
-    /// The position up to which the newest copy covers the log.
-    pub copied: u64,
+    /// The position up to which the newest snapshot covers the log.
+    pub last_snapshot: u64,
 }
 
 /// Both clocks, in milliseconds.
@@ -115,10 +115,10 @@ pub enum Input<'a> {
     Room(NodeName, usize),
     /// The link to a site has ended.
     Unlinked(NodeName),
-    /// The disk can take a further part of a copy. This input is only needed while [`Site::is_copying`].
-    CopyRoom,
-    /// The copy up to this position is durable and has this size, or could not be written.
-    Copied(u64, Option<u64>),
+    /// The disk can take a further part of a snapshot. This input is only needed while [`Site::is_snapshotting`].
+    SnapshotRoom,
+    /// The snapshot up to this position is durable and has this size, or could not be written.
+    SnapshotSaved(u64, Option<u64>),
     /// More memory is used than allowed, or no longer.
     Full(bool),
     /// The engine of the journal has answered, or there may be frames for it.
@@ -137,9 +137,9 @@ pub enum Effect {
     Dial(String),
     /// The request with this number has ended.
     Answer(u64, Outcome),
-    /// Save a part of a copy of the content.
-    Copy(CopyStep),
-    /// Every member has the log before this position, and a copy covers it.
+    /// Save a part of a snapshot of the content.
+    Snapshot(SnapshotStep),
+    /// Every member has the log before this position, and a snapshot covers it.
     DropLogBefore(u64),
     /// Some site has confirmed more of the log.
     Confirmed,
@@ -164,14 +164,14 @@ pub const IN_SYNC: &str = "in sync";
 /// The same, if the other site's host clock is wrong.
 pub const CLOCKS_DIFFER: &str = "in sync, but the clocks of the two sites differ by more than 10 seconds";
 
-/// A step of saving a copy of the content in the data directory.
+/// A step of saving a snapshot of the content in the data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CopyStep {
-    /// Begin a copy. An unfinished one is given up.
+pub enum SnapshotStep {
+    /// Begin a snapshot. An unfinished one is given up.
     Begin,
     /// Append a record.
     Part(Vec<u8>),
-    /// Complete the copy. It covers the log before this position.
+    /// Complete the snapshot. It covers the log before this position.
     End(u64),
 }
 
@@ -195,9 +195,9 @@ pub enum Refusal {
 
 impl Site {
     /// Creates the machine after its directory was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
-    /// client: changes can still wait for it, if the log has a `FLUSHALL` whose author lacked what the copy has.
+    /// client: changes can still wait for it, if the log has a `FLUSHALL` whose author lacked what the snapshot has.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
-        let Opened { store, waiting, copied } = directory;
+        let Opened { store, waiting, last_snapshot } = directory;
         let version = store.version();
         let at_start = Some(version.clone());
         let journal = settings.address.strip_prefix(ON_JOURNAL).map(|rest| Journal::new(rest.is_empty()));
@@ -208,7 +208,7 @@ impl Site {
             waiting,
             peers: BTreeMap::new(),
             forgotten: BTreeMap::new(),
-            copies: Copies::new(copied),
+            snapshots: Snapshots::new(last_snapshot),
             refusal: None,
             target: None,
             at_start,
@@ -252,7 +252,7 @@ impl Site {
         self.store.id().node
     }
 
-    /// Returns true while the site does not have the content of its cluster: at first, and after a copy replaced it.
+    /// Returns true while the site does not have the content of its cluster: at first, and after a snapshot replaced it.
     pub fn is_loading(&self) -> bool {
         self.refusal == Some(Refusal::Loading)
     }
@@ -281,7 +281,7 @@ impl Site {
 
     /// Makes the site save a snapshot as soon as it may, however short its log is.
     pub const fn request_snapshot(&mut self) {
-        self.copies.want();
+        self.snapshots.want();
     }
 
     /// Returns the members that were not linked since the start.
@@ -308,8 +308,8 @@ impl Site {
                 self.tend_journal(log, now, out);
                 return self.end_requests(now, out);
             }
-            Input::CopyRoom => return self.save_piece(log, now, out),
-            Input::Copied(position, size) => return self.copies.end(position, size),
+            Input::SnapshotRoom => return self.save_piece(log, now, out),
+            Input::SnapshotSaved(position, size) => return self.snapshots.end(position, size),
             Input::Full(is_full) => {
                 if !self.is_loading() {
                     self.refusal = is_full.then_some(Refusal::Full);
@@ -377,7 +377,7 @@ impl Site {
         }
     }
 
-    /// Replaces the store with a copy from another site, and applies the own log to it. Its content is valid from the
+    /// Replaces the store with a snapshot from another site, and applies the own log to it. Its content is valid from the
     /// version `target` on. Keeps the old store and returns false if the new one lacks something, unless the two may be
     /// merged.
     pub(crate) fn replace_store(
@@ -402,7 +402,7 @@ impl Site {
             if !may_merge {
                 return false;
             }
-            self.copies.unmerged = Some(self.store.snapshot());
+            self.snapshots.unmerged = Some(self.store.snapshot());
         }
         store.take_place_of(&mut self.store);
         (self.store, self.waiting, self.target) = (store, waiting, Some(target));
@@ -412,7 +412,7 @@ impl Site {
 
     /// Lets clients use the content again.
     pub(crate) fn open_to_clients(&mut self) {
-        (self.target, self.refusal, self.copies.is_merging) = (None, None, false);
+        (self.target, self.refusal, self.snapshots.is_merging) = (None, None, false);
         self.introduce();
     }
 }
@@ -436,7 +436,7 @@ mod tests {
 
     use super::*;
     use crate::MemoryLog;
-    use crate::copies::tests::site;
+    use crate::snapshots::tests::site;
 
     #[test]
     fn several_flushes_in_a_row_are_applied_with_the_log() {

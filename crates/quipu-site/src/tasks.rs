@@ -139,7 +139,7 @@ pub(crate) fn error(text: &str) -> Vec<u8> {
     reply.0
 }
 
-/// Returns true if the reply of a call may be the only copy of something. Such a reply is no larger than the call's keys, or has the
+/// Returns true if the reply of a call may be the only snapshot of something. Such a reply is no larger than the call's keys, or has the
 /// limit of scripts.
 fn hands_out(args: &[&[u8]]) -> bool {
     let Some(command) = args.first().and_then(|name| Command::find(name)) else { return false };
@@ -374,7 +374,7 @@ mod tests {
     /// A buyer can leave at the moment at which it is served.
     #[test]
     fn pieces_of_a_buyer_who_has_gone_are_sold_again() {
-        let mut paris = crate::copies::tests::site("paris");
+        let mut paris = crate::snapshots::tests::site("paris");
         let buy = ["QUIPU.STOCK", "TAKE", "k", "3"].map(|arg| ByteBuf::from(arg.as_bytes()));
         let task = Task { key: ByteBuf::from("k"), commands: vec![buy.into()], ..Task::default() };
         paris.call(&[b"QUIPU.STOCK", b"ADD", b"k", b"5"]);

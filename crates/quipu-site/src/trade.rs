@@ -219,7 +219,7 @@ mod tests {
 
     use super::*;
     use crate::confirmed::tests::Unwritten;
-    use crate::copies::tests::site;
+    use crate::snapshots::tests::site;
     use crate::{Input, MemoryLog};
 
     #[test]

@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
     use crate::journal::Journal;
-    use crate::{Input, MemoryLog, copies::tests::site};
+    use crate::{Input, MemoryLog, snapshots::tests::site};
 
     /// Creates a site that lacks a value which a process of paris has made.
     fn lacking(name: &str) -> Site {

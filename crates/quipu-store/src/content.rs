@@ -19,11 +19,11 @@ use crate::change::Target;
 use crate::expiries::NEVER;
 use crate::incarnations::{Incarnation, Incarnations};
 use crate::number::Number;
-use crate::object::{Copied, CopiedMore, Object, piece_of};
+use crate::object::{Image, MoreImage, Object, piece_of};
 use crate::scalar::{Scalar, Shown, Steps, Text};
 use crate::slab::Slab;
 use crate::tally::Packed;
-use crate::types::{AnyCopy, COPIED, Fields, Kind, List, Members, Part, Scores, Typed};
+use crate::types::{AnySnapshot, COPIED, Fields, Kind, List, Members, Part, Scores, Typed};
 
 /// The part of a key that the table stores.
 #[derive(Clone, Copy)]
@@ -396,7 +396,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns how much of the content the next piece of a copy takes, as [`piece_of`] does.
+    /// Returns how much of the content the next piece of a snapshot takes, as [`piece_of`] does.
     pub(crate) fn piece(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self {
             Self::Object(object) => object.piece(from, room),
@@ -404,31 +404,27 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the content with a range of cells, for a copy of the store.
-    pub(crate) fn copied(self, cells: &Range<u32>) -> Copied<'a> {
-        let rest = Copied::default();
+    /// Returns the content with a range of cells, for a snapshot of the store.
+    pub(crate) fn copied(self, cells: &Range<u32>) -> Image<'a> {
+        let rest = Image::default();
         match self {
             Self::Object(object) => object.copied(cells),
-            Self::Tallies(tallies) => Copied { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
-            Self::Hash(fields) => Copied { fields: fields.copied(cells.clone()), ..rest },
-            Self::Set(members) => Copied { members: members.copied(cells.clone()), ..rest },
+            Self::Tallies(tallies) => Image { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
+            Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
+            Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
             Self::Scores(_) | Self::List(_) => rest,
         }
     }
 
     /// Returns the rest of this content, if there is any.
-    pub(crate) fn copied_more(
-        self,
-        cells: &Range<u32>,
-        incarnations: &Incarnations,
-    ) -> Option<CopiedMore<'a>> {
+    pub(crate) fn more_image(self, cells: &Range<u32>, incarnations: &Incarnations) -> Option<MoreImage<'a>> {
         let part = match self {
-            Self::Object(object) => return object.copied_more(cells, incarnations),
+            Self::Object(object) => return object.more_image(cells, incarnations),
             Self::Tallies(_) | Self::Hash(_) | Self::Set(_) => return None,
-            Self::Scores(scores) => AnyCopy::Scores(scores.copied(cells.clone())),
-            Self::List(list) => AnyCopy::List(list.copied(cells.clone())),
+            Self::Scores(scores) => AnySnapshot::Scores(scores.copied(cells.clone())),
+            Self::List(list) => AnySnapshot::List(list.copied(cells.clone())),
         };
-        Some(CopiedMore { parts: vec![part], ..CopiedMore::default() })
+        Some(MoreImage { parts: vec![part], ..MoreImage::default() })
     }
 
     /// The content without anything that depends on the site.

@@ -9,7 +9,7 @@ use crate::Store;
 use crate::change::Change;
 use crate::steps::Steps;
 
-/// The newest format of frames and copies. The number is the first byte of each frame and of each copy's head.
+/// The newest format of frames and snapshots. The number is the first byte of each frame and of each snapshot's head.
 ///
 /// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds kinds of changes
 /// at the end of `Change`. The encoding does not describe itself, so existing kinds never change. A store writes them
@@ -80,7 +80,7 @@ pub(crate) struct Parsed<'a> {
     pub(crate) steps: Steps<'a>,
 }
 
-/// An error from decoding a frame or a part of a copy.
+/// An error from decoding a frame or a part of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameError {
     /// The bytes have this format, which the program cannot read.
@@ -161,7 +161,7 @@ pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8]
 }
 
 impl Store {
-    /// Returns the format in which the store writes frames and copies.
+    /// Returns the format in which the store writes frames and snapshots.
     pub const fn format(&self) -> u8 {
         self.format
     }
@@ -258,7 +258,7 @@ mod tests {
         for version in [OLDEST - 1, FORMAT + 1] {
             let mut frame =
                 postcard::to_allocvec(&Header::new(FORMAT, me, 1, (1, 0), 0, Vec::new())).unwrap();
-            let mut head = Store::new(me, 7).copy_head();
+            let mut head = Store::new(me, 7).snapshot_head();
             (frame[0], head[0]) = (version, version);
             assert_eq!(Frame::from_bytes(frame), Err(FrameError::Version(version)));
             assert_eq!(Store::restore(me, 7, &head).err(), Some(FrameError::Version(version)));

@@ -99,7 +99,7 @@ pub(crate) struct Incarnations {
     seen: Vec<Vec<u64>>,
     /// For each incarnation, the latest change that all later incarnations of its site had seen at their beginning.
     inherited: Vec<u64>,
-    /// The times of changes since format 5. Copies contain them separately.
+    /// The times of changes since format 5. Snapshots contain them separately.
     #[serde(skip)]
     times: Times,
     #[serde(skip)]
@@ -151,19 +151,19 @@ impl Incarnations {
         incarnations
     }
 
-    /// Restores the incarnations from a copy. Returns `None` if the copy is invalid.
-    pub(crate) fn restored(mut copy: Self, times: Times) -> Option<Self> {
-        copy.times = times;
-        copy.index = lean::collect(copy.ids.iter().copied().zip(0..));
-        let count = copy.ids.len();
-        let sound = copy.index.len() == count
+    /// Restores the incarnations from a snapshot. Returns `None` if the snapshot is invalid.
+    pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
+        snapshot.times = times;
+        snapshot.index = lean::collect(snapshot.ids.iter().copied().zip(0..));
+        let count = snapshot.ids.len();
+        let sound = snapshot.index.len() == count
             && count < usize::from(Incarnation::MAX)
-            && copy.known.len() == count
-            && copy.known.iter().all(|number| *number < Dot::PENDING)
-            && copy.seen.len() == count
-            && copy.inherited.len() == count
-            && copy.seen.iter().all(|row| row.len() <= count);
-        sound.then_some(copy)
+            && snapshot.known.len() == count
+            && snapshot.known.iter().all(|number| *number < Dot::PENDING)
+            && snapshot.seen.len() == count
+            && snapshot.inherited.len() == count
+            && snapshot.seen.iter().all(|row| row.len() <= count);
+        sound.then_some(snapshot)
     }
 
     pub(crate) const fn times(&self) -> &Times {
@@ -226,7 +226,7 @@ impl Incarnations {
         Some(Dot::new(incarnation, number))
     }
 
-    /// Returns true if those of these incarnations that are new can be added, and a copy can be restored afterwards.
+    /// Returns true if those of these incarnations that are new can be added, and a snapshot can be restored afterwards.
     pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
         let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
         fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
@@ -277,7 +277,7 @@ impl Incarnations {
             let inherited = &mut self.inherited[usize::from(other)];
             *inherited = seen.min(*inherited);
             if seen == 0 {
-                // Two copies of the site ran at the same time.
+                // Two snapshots of the site ran at the same time.
                 self.inherited[usize::from(incarnation)] = 0;
             }
         }

@@ -406,7 +406,7 @@ impl Keyspace {
         Some((cell, self.at(cell)?.1))
     }
 
-    /// Changes the content of a key while a copy is restored.
+    /// Changes the content of a key while a snapshot is restored.
     pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
         let cell = self.find_or_insert(key);
         self.change(cell, change);

@@ -34,13 +34,13 @@
 //! ones. The exception is a long string that two sites change at the same time: each may lack the other's value until that
 //! one [writes it out](Store::write_out). `FLUSHALL` is one change, after which a store applies again what the author [had not seen](Store::allow_flush).
 //!
-//! A new site receives a [copy](Store::copy_head) and then frames.
+//! A new site receives a [snapshot](Store::snapshot_head) and then frames.
 //!
 //! # Restarts
 //!
 //! Every start of a site writes under a new id, and a counter holds one sum for each id that stepped it. The site replaces
 //! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its directory
-//! could have been copied, and steps that both copies had folded would count twice once the sites are linked. Each incarnation of
+//! could have been copied, and steps that both snapshots had folded would count twice once the sites are linked. Each incarnation of
 //! such a site adds 17 bytes to the counters that it steps.
 //!
 //! # Code map
@@ -62,7 +62,7 @@
 //!   `types/sequence.rs`, `types/chunk.rs`, `types/chunks.rs`: the elements of lists and streams, and their form in memory.
 //!   `types/position.rs`, `types/id.rs`: their places.
 //! - `types/ids.rs`, `counted.rs`: steps of counters that count once.
-//! - `copy.rs`: copies of the content, made in pieces. `keyspace/moves.rs`: keys that a copy must restart.
+//! - `snapshot.rs`: snapshots of the content, made in pieces. `keyspace/moves.rs`: keys that a snapshot must restart.
 //! - `lean.rs`, `types/either.rs`: sorts and iterators that compile to little code.
 //! - `script.rs`, `script/`: scripts in Lua.
 //! - `commands/`: one file per group of commands. `output.rs`: replies.
@@ -72,7 +72,6 @@
 mod change;
 mod commands;
 mod content;
-mod copy;
 mod counted;
 mod databases;
 mod expired;
@@ -92,6 +91,7 @@ mod remains;
 mod scalar;
 mod script;
 mod slab;
+mod snapshot;
 mod steps;
 mod store;
 mod table;
@@ -104,7 +104,6 @@ mod value;
 
 pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_number};
 pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
-pub use copy::{Cursor, Snapshot};
 pub use databases::DATABASES;
 pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of, results_of};
 pub use lookups::Lookups;
@@ -112,4 +111,5 @@ pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub use remains::Remains;
 pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
+pub use snapshot::{Cursor, LoadedSnapshot};
 pub use store::{Forced, Home, Order, Policy, Receipt, Revisions, Stale, Store};

@@ -18,7 +18,7 @@ use crate::remains::Remains;
 use crate::scalar::{Bits, Scalar, Tallies};
 use crate::tally::Packed;
 use crate::types::{
-    AnyChange, AnyCopy, AnyPart, COPIED, Fields, IdChange, Kind, Members, Part, Parts, Shares, Typed,
+    AnyChange, AnyPart, AnySnapshot, COPIED, Fields, IdChange, Kind, Members, Part, Parts, Shares, Typed,
 };
 use crate::value::clock;
 
@@ -34,29 +34,29 @@ pub(crate) struct Object {
     pub(crate) expired: Option<Box<Expired>>,
 }
 
-/// The encoding of an object, or of a part of one, in a copy of the store. This is all that format 4 knows.
+/// The encoding of an object, or of a part of one, in a snapshot of the store. This is all that format 4 knows.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Copied<'a> {
+pub(crate) struct Image<'a> {
     pub(crate) scalar: Cow<'a, Scalar>,
     #[serde(borrow)]
-    pub(crate) fields: <Fields as Part>::Copied<'a>,
+    pub(crate) fields: <Fields as Part>::Image<'a>,
     #[serde(borrow)]
-    pub(crate) members: <Members as Part>::Copied<'a>,
+    pub(crate) members: <Members as Part>::Image<'a>,
     #[serde(borrow)]
-    pub(crate) sketches: <Shares as Part>::Copied<'a>,
+    pub(crate) sketches: <Shares as Part>::Image<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
-/// Further content of an object in a copy of format 5.
+/// Further content of an object in a snapshot of format 5.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct CopiedMore<'a> {
+pub(crate) struct MoreImage<'a> {
     #[serde(borrow)]
-    pub(crate) parts: Vec<AnyCopy<'a>>,
+    pub(crate) parts: Vec<AnySnapshot<'a>>,
     /// The times at which the expiries began, if they do not follow from the rest.
     pub(crate) sinces: Vec<u64>,
     /// The values that are set aside.
     #[serde(borrow)]
-    pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnyCopy<'a>>)>,
+    pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>,
     /// The changed bits of both strings.
     pub(crate) bits: [Option<Cow<'a, Bits>>; 2],
 }
@@ -304,7 +304,7 @@ impl Object {
         }
     }
 
-    /// Changes a scalar through a trait object, so that the less frequent changes share one copy of the code.
+    /// Changes a scalar through a trait object, so that the less frequent changes share one snapshot of the code.
     fn change_scalar_dyn(
         &mut self,
         at: &Target<'_>,
@@ -338,7 +338,7 @@ impl Object {
     }
 }
 
-/// Returns how much of a key the next piece of a copy takes: the cells of all parts from `from` on, and everything else, which
+/// Returns how much of a key the next piece of a snapshot takes: the cells of all parts from `from` on, and everything else, which
 /// has the size `rest`, with the first of them. Returns the end of these cells, or `None` if nothing follows, and the
 /// approximate size, which is about `room` bytes. There is at least one cell.
 pub(crate) fn piece_of<'a>(
@@ -359,16 +359,16 @@ pub(crate) fn piece_of<'a>(
 
 /// Copies of the store.
 impl Object {
-    /// Returns how much of the object the next piece of a copy takes, as [`piece_of`] does.
+    /// Returns how much of the object the next piece of a snapshot takes, as [`piece_of`] does.
     pub(crate) fn piece(&self, from: u32, room: usize) -> (Option<u32>, usize) {
         piece_of(&self.all_parts().map(|part| &**part), COPIED + self.scalar.size(), from, room)
     }
 
-    /// Returns the content with a range of cells, for a copy of the store. If the range does not begin at 0, the cells are
+    /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
     /// all there is.
-    pub(crate) fn copied(&self, cells: &Range<u32>) -> Copied<'_> {
+    pub(crate) fn copied(&self, cells: &Range<u32>) -> Image<'_> {
         let rest = (cells.start == 0).then_some(self);
-        Copied {
+        Image {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
             fields: self.part::<Fields>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
             members: self.part::<Members>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
@@ -378,11 +378,11 @@ impl Object {
     }
 
     /// Returns the rest of this content, if there is any.
-    pub(crate) fn copied_more(
+    pub(crate) fn more_image(
         &self,
         cells: &Range<u32>,
         incarnations: &Incarnations,
-    ) -> Option<CopiedMore<'_>> {
+    ) -> Option<MoreImage<'_>> {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Sketch);
         let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
         let is_first = cells.start == 0;
@@ -397,21 +397,21 @@ impl Object {
             let parts = expired.content.parts.iter().map(|part| part.copied(cells.clone()));
             (scalar, parts.collect())
         });
-        let mut strings = self.strings().filter(|_| is_first).map(Scalar::copied_bits);
+        let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_image);
         let bits = std::array::from_fn(|_| strings.next().flatten());
         let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && bits == [None, None];
-        (!is_empty).then_some(CopiedMore { parts, sinces, expired, bits })
+        (!is_empty).then_some(MoreImage { parts, sinces, expired, bits })
     }
 
-    /// Adds content of a copy. `name` converts the dots of the copy into those of this store.
+    /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
     pub(crate) fn restore(
         &mut self,
-        copy: Copied<'_>,
-        more: Option<CopiedMore<'_>>,
+        snapshot: Image<'_>,
+        more: Option<MoreImage<'_>>,
         name: &impl Fn(Dot) -> Dot,
         (incarnations, seed): (&Incarnations, u64),
     ) {
-        let Copied { scalar, fields, members, sketches, expiries } = copy;
+        let Image { scalar, fields, members, sketches, expiries } = snapshot;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
@@ -422,13 +422,13 @@ impl Object {
             let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, incarnations));
             self.expiries.add(Expiry { dot, since, until });
         }
-        let fields = (!fields.is_empty()).then_some(AnyCopy::Hash(fields));
-        let members = (!members.is_empty()).then_some(AnyCopy::Set(members));
-        let sketches = (!sketches.is_empty()).then_some(AnyCopy::Sketch(sketches));
+        let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
+        let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
+        let sketches = (!sketches.is_empty()).then_some(AnySnapshot::Sketch(sketches));
         for part in fields.into_iter().chain(members).chain(sketches) {
             self.parts.restore(part, name, seed);
         }
-        if let Some(CopiedMore { parts, expired, bits: [bits, old_bits], .. }) = more {
+        if let Some(MoreImage { parts, expired, bits: [bits, old_bits], .. }) = more {
             self.scalar.restore_bits(bits, name);
             for part in parts {
                 self.parts.restore(part, name, seed);
@@ -452,7 +452,7 @@ impl Object {
         self.tidy();
     }
 
-    /// Returns the time at which an expiry began, unless a copy says that: the time of the write that set it.
+    /// Returns the time at which an expiry began, unless a snapshot says that: the time of the write that set it.
     fn default_since(&self, dot: Dot, incarnations: &Incarnations) -> u64 {
         let rounded = incarnations.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }

@@ -44,7 +44,7 @@ use parts::sort;
 pub(crate) use score::{Rule, Written, score_in};
 pub(crate) use shown::Shown;
 
-/// Approximate size of a write without its value, or of one incarnation's steps, in a copy of the store, in bytes.
+/// Approximate size of a write without its value, or of one incarnation's steps, in a snapshot of the store, in bytes.
 const PART: usize = 32;
 
 /// A written value, or the steps of a counter, or both.
@@ -61,7 +61,7 @@ struct More {
     #[serde(deserialize_with = "steps")]
     steps: SmallVec<[Steps; 1]>,
     folded: Vec<Folded>,
-    /// Bits that `SETBIT` has changed. Copies contain them separately.
+    /// Bits that `SETBIT` has changed. Snapshots contain them separately.
     #[serde(skip)]
     bits: Option<Box<Bits>>,
 }
@@ -171,7 +171,7 @@ impl Scalar {
         self.write.is_none() && self.more.is_none()
     }
 
-    /// Returns the approximate size of a copy, in bytes.
+    /// Returns the approximate size of a snapshot, in bytes.
     pub(crate) fn size(&self) -> usize {
         let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
         values + PART * (self.steps().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
@@ -198,7 +198,7 @@ impl Scalar {
         seen: &[SeenSum],
     ) {
         let value = match (self.take(author.dot), base) {
-            // A copy already had the result.
+            // A snapshot already had the result.
             (Some(known), _) if !known.value.is_missing() => known.value,
             (_, None) => Value::Whole(Box::default()).patched(from, bytes),
             (_, Some(base)) => {
@@ -297,7 +297,7 @@ impl Scalar {
         let mut steps = more.steps.iter().filter(|steps| steps.last.incarnation() == last.incarnation());
         let is_alive = same.is_some() || steps.any(|steps| steps.removed.0 < last.number());
         if let Some(same) = same {
-            // Two copies of the site have done this. All sites must choose the same sum.
+            // Two snapshots of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
         }
         more.remove(author, seen);
@@ -451,7 +451,7 @@ fn is_replaced(write: &Write) -> bool {
     write.value.state() == Some(State::Replaced)
 }
 
-/// Returns true if the author of a change had seen a write. A copy may have a later one of the same incarnation, and then also the
+/// Returns true if the author of a change had seen a write. A snapshot may have a later one of the same incarnation, and then also the
 /// patches that need it.
 fn is_seen(author: &Author<'_>, write: &Write) -> bool {
     is_seen_dot(author, write.dot)

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn many_short_patches_copy_little_and_waste_little() {
+    fn many_short_patches_snapshot_little_and_waste_little() {
         let (mut value, mut moves) = (Value::Whole(Box::default()), 0);
         for length in 0..1 << 20 {
             let before = value.bytes().as_ptr();

@@ -139,7 +139,7 @@ fn large_sorted_sets_take_half_the_memory_of_redis() {
 }
 
 #[test]
-fn a_piece_of_a_copy_takes_memory_for_itself_alone() {
+fn a_piece_of_a_snapshot_takes_memory_for_itself_alone() {
     const MEMBERS: usize = 20_000;
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (command, what) in [
@@ -160,7 +160,7 @@ fn a_piece_of_a_copy_takes_memory_for_itself_alone() {
         let (mut from, mut pieces) = (Some(Cursor::default()), 0);
         while let Some(at) = from {
             let before = ALLOCATOR.total_allocated();
-            from = store.copy_piece(at, 1000).1;
+            from = store.snapshot_piece(at, 1000).1;
             let taken = ALLOCATOR.total_allocated() - before;
             assert!(taken < 50_000, "{command}: piece {pieces} took {taken} bytes");
             pieces += 1;

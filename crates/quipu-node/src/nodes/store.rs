@@ -247,12 +247,12 @@ fn open(me: ReplicaId, seed: u64, log: &mut MemoryLog, recovered: Vec<Record>) -
         address: me.node.to_string(),
         peers: Vec::new(),
         cluster: Some(NonZeroU64::MIN),
-        copy_after: u64::MAX,
-        copy_every: 0,
+        snapshot_after: u64::MAX,
+        snapshot_every: 0,
         piece: MESSAGE,
         format: FORMAT,
     };
-    Site::open(Opened { store, waiting, copied: 0 }, settings, seed)
+    Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, seed)
 }
 
 impl Node for StoreNode {

@@ -10,7 +10,7 @@ use crate::info;
 use crate::server::{Block, Client, Server};
 use crate::session::{After, Session, Silence};
 
-/// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.
+/// The maximum length of the name of a client or its library. The slow log and the ACL log keep snapshots.
 const MAX_NAME: usize = 4096;
 
 /// Returns the error reply if a name is invalid. `what` is the subject of the error.

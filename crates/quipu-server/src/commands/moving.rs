@@ -140,7 +140,7 @@ pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.out.integer(source.port.into());
     session.out.bulk(match progress.stage() {
         Stage::Connects | Stage::Ended => b"connect",
-        Stage::Copies => b"sync",
+        Stage::Snapshots => b"sync",
         Stage::Follows => b"connected",
     });
     session.out.integer(count(usize::try_from(progress.offset()).unwrap_or(usize::MAX)));

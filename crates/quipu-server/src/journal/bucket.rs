@@ -14,7 +14,7 @@ use async_nats::jetstream::stream::{LastRawMessageErrorKind, Stream};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use futures_util::StreamExt;
-use quipu_site::CopyStep;
+use quipu_site::SnapshotStep;
 use quipu_store::lean;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -33,7 +33,7 @@ const COPY: &str = "0";
 /// The size of a chunk, in bytes.
 const CHUNK: usize = 128 << 10;
 
-/// Longest part of a copy, in bytes.
+/// Longest part of a snapshot, in bytes.
 const LONGEST: usize = 1 << 30;
 
 /// Time without a new chunk after which unfinished snapshots are removed.
@@ -157,11 +157,11 @@ impl Bucket {
         *self.loading.lock().await = None;
     }
 
-    pub(super) async fn save(&self, step: CopyStep) -> Result<(), Error> {
+    pub(super) async fn save(&self, step: SnapshotStep) -> Result<(), Error> {
         let mut saving = self.saving.lock().await;
         match (step, &mut *saving) {
-            (CopyStep::Begin, _) => *saving = Some(self.begin().await?),
-            (CopyStep::Part(part), Some(saving)) => {
+            (SnapshotStep::Begin, _) => *saving = Some(self.begin().await?),
+            (SnapshotStep::Part(part), Some(saving)) => {
                 let part = frame(Vec::new(), &part).map_err(failed(CANNOT_WRITE))?;
                 for chunk in part.chunks(CHUNK) {
                     saving.digest.update(chunk);
@@ -172,7 +172,7 @@ impl Bucket {
                         .await?;
                 }
             }
-            (CopyStep::End(_), Some(saving)) => self.end(saving).await?,
+            (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
             (_, None) => return Err(Error::new(format!("{CANNOT_WRITE}: it has not begun"))),
         }
         Ok(())

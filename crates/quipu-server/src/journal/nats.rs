@@ -327,7 +327,7 @@ impl Engine {
         match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
             Some(position) => Ok(position),
             None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(Kind::Twin)),
-            // Usually another site has removed it, because a copy covers it.
+            // Usually another site has removed it, because a snapshot covers it.
             None => {
                 Err(Error::new("cannot append: the previous message was removed").of_kind(Kind::Transient))
             }

@@ -1,4 +1,4 @@
-//! Copies of the data directory.
+//! Snapshots of the data directory.
 
 use std::fs;
 use std::io;

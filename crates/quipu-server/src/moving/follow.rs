@@ -1,6 +1,6 @@
 //! `REPLICAOF`: this site follows a running Redis.
 //!
-//! A thread connects to the Redis as a replica does, and to this server as a client. It imports a copy of the content, and then executes
+//! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of the content, and then executes
 //! the commands that the Redis sends. After a lost link it goes on where it was, if the Redis still has what came after.
 
 use std::io::{self, Read, Write};
@@ -228,7 +228,7 @@ impl Follower {
         let history = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
-                input = self.copy(import, input)?;
+                input = self.snapshot(import, input)?;
                 self.arrived = u64::try_from(offset).map_err(|_| unknown())?;
                 name.to_owned()
             }
@@ -241,7 +241,7 @@ impl Follower {
     }
 
     /// Imports the content of the Redis.
-    fn copy(&self, import: &mut Import, mut input: Input<Link>) -> Result<Input<Link>, End> {
+    fn snapshot(&self, import: &mut Import, mut input: Input<Link>) -> Result<Input<Link>, End> {
         let is_again = lock(&self.progress.history).is_some() || import.summary().keys > 0;
         if is_again && self.progress.has_writes.load(Relaxed) {
             return Err(End::Final(
@@ -253,8 +253,8 @@ impl Follower {
         if is_again {
             import.start_again()?;
         }
-        self.progress.set(Stage::Copies);
-        // Empty lines are signs of incarnation until the copy is ready.
+        self.progress.set(Stage::Snapshots);
+        // Empty lines are signs of incarnation until the snapshot is ready.
         let mark = loop {
             match input.line()? {
                 Some(b"") => import.count_evicted()?,

@@ -32,7 +32,7 @@ const MARKER: &str = "replicaof";
 #[repr(u8)]
 pub(crate) enum Stage {
     Connects,
-    Copies,
+    Snapshots,
     Follows,
     /// The thread has given up, or was told to end.
     Ended,
@@ -49,9 +49,9 @@ pub(crate) struct Progress {
     is_confirmed: AtomicBool,
     /// True if the thread has given up.
     pub(super) has_failed: AtomicBool,
-    /// True if the copy is complete.
+    /// True if the snapshot is complete.
     pub(super) is_whole: AtomicBool,
-    /// True if clients have written here since the copy began, or another site has changed something.
+    /// True if clients have written here since the snapshot began, or another site has changed something.
     pub(super) has_writes: AtomicBool,
     /// The replication ID of the Redis, to which the offsets refer.
     pub(super) history: Mutex<Option<String>>,
@@ -82,7 +82,7 @@ pub(crate) struct Following {
 }
 
 impl Following {
-    /// Tells the thread to end. A copy ends at once. After it, the thread first executes what the Redis has changed so far, unless
+    /// Tells the thread to end. A snapshot ends at once. After it, the thread first executes what the Redis has changed so far, unless
     /// this is called again.
     pub(crate) fn stop(&self) {
         let (source, progress) = (self.source.clone(), Arc::clone(&self.progress));
@@ -191,7 +191,7 @@ impl Progress {
     pub(crate) fn stage(&self) -> Stage {
         match self.stage.load(Relaxed) {
             0 => Stage::Connects,
-            1 => Stage::Copies,
+            1 => Stage::Snapshots,
             2 => Stage::Follows,
             _ => Stage::Ended,
         }
@@ -208,10 +208,10 @@ impl Progress {
         let link = if stage == Stage::Follows { "up" } else { "down" };
         let heard = steady().saturating_sub(self.heard.load(Relaxed)) / 1000;
         write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{heard}\r\n")?;
-        let (copies, offset) = (u8::from(stage == Stage::Copies), self.offset());
+        let (snapshots, offset) = (u8::from(stage == Stage::Snapshots), self.offset());
         write!(
             text,
-            "master_sync_in_progress:{copies}\r\nslave_repl_offset:{offset}\r\nslave_read_only:0\r\n"
+            "master_sync_in_progress:{snapshots}\r\nslave_repl_offset:{offset}\r\nslave_read_only:0\r\n"
         )?;
         let summary = lock(&self.summary);
         for (name, number) in
@@ -229,7 +229,7 @@ impl Progress {
         lock(&self.problem).clone()
     }
 
-    /// Notes a write of a client. After that, a new copy of the Redis would undo it.
+    /// Notes a write of a client. After that, a new snapshot of the Redis would undo it.
     pub(crate) fn note_write(&self, client: &str) {
         if !self.has_writes.load(Relaxed) && *lock(&self.own) != client {
             self.note_changes();
@@ -279,7 +279,7 @@ impl Progress {
             match self.stage() {
                 Stage::Follows if is_same && self.offset() >= *end => return Some(true),
                 Stage::Follows if is_same => linked = steady(),
-                Stage::Copies => linked = steady(),
+                Stage::Snapshots => linked = steady(),
                 Stage::Connects | Stage::Follows if steady() < linked + RESUME => {}
                 Stage::Follows => return None,
                 Stage::Connects | Stage::Ended => break,

@@ -6,7 +6,7 @@ use quipu_store::{FORMAT, OLDEST, Replies, Reply, Store};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::{CLOCKS_DIFFER, CopyStep, Input, Log as _, MemoryLog, Opened, Settings, Waiting};
+use crate::{CLOCKS_DIFFER, Input, Log as _, MemoryLog, Opened, Settings, SnapshotStep, Waiting};
 
 const HOUR: i64 = 3_600_000;
 
@@ -52,9 +52,9 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, log: &mut MemoryLog)
         address: name(at).to_string(),
         cluster: NonZeroU64::new(1).filter(|_| at == 0),
         format,
-        ..crate::copies::tests::site("any").settings
+        ..crate::snapshots::tests::site("any").settings
     };
-    Site::open(Opened { store, waiting, copied: 0 }, settings, 7)
+    Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, 7)
 }
 
 impl Cluster {
@@ -125,8 +125,10 @@ impl Cluster {
                     self.network.push_back((self.now + self.delay, at, to, message));
                 }
                 Effect::Tell(_, state) => self.has_told |= state == CLOCKS_DIFFER,
-                Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
-                Effect::Copy(_) => self.step(at, Input::CopyRoom),
+                Effect::Snapshot(SnapshotStep::End(position)) => {
+                    self.step(at, Input::SnapshotSaved(position, Some(1)))
+                }
+                Effect::Snapshot(_) => self.step(at, Input::SnapshotRoom),
                 _ => {}
             }
         }

@@ -8,7 +8,7 @@ use super::{File, Files, PART, identity, read_from, read_name, replace, write_na
 /// Most attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
+/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The snapshot opens with the content of a moment
 /// between the call and its end.
 ///
 /// # Errors
@@ -17,7 +17,7 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match copy(from, to, &mut progress) {
+        match snapshot(from, to, &mut progress) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && attempts < ATTEMPTS => {
                 to.list()?.iter().try_for_each(|name| to.remove(name))?;
             }
@@ -26,17 +26,17 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
     }
 }
 
-fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
+fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
     let name = read_name(from).map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
     let (must, found) = (Listing::read(from)?, Listing::found(from)?);
     // The site may have begun a new file since it has written the list.
     let logs =
         found.logs.into_iter().filter(|log| must.logs.first().is_none_or(|first| log >= first)).collect();
-    let listing = Listing { copy: found.copy, logs, ..must };
+    let listing = Listing { snapshot: found.snapshot, logs, ..must };
     let mut size = 0;
-    let copy = listing.copy.map(|copy| file_name("copy", copy));
-    // The copy of the content needs the log up to its end, so that comes later.
-    for name in copy.into_iter().chain(listing.logs.iter().map(|log| file_name("log", *log))) {
+    let snapshot = listing.snapshot.map(|snapshot| file_name("copy", snapshot));
+    // The snapshot of the content needs the log up to its end, so that comes later.
+    for name in snapshot.into_iter().chain(listing.logs.iter().map(|log| file_name("log", *log))) {
         let (source, target) = (from.open(&name)?, to.create(&name)?);
         let (mut at, mut part) = (0, vec![0; 16 * PART]);
         loop {
@@ -51,7 +51,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         target.sync()?;
         size += at;
     }
-    // The copy knows of which directory it is one, but does not have its number.
+    // The snapshot knows of which directory it is one, but does not have its number.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         file => replace(to, identity::NAME, &read_from(&file?, 0)?)?,

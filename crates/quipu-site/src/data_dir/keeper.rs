@@ -1,4 +1,4 @@
-//! Everything in the directory but the log: copies of the content, the list of files, and the removal of old ones.
+//! Everything in the directory but the log: snapshots of the content, the list of files, and the removal of old ones.
 
 use std::io;
 
@@ -6,42 +6,48 @@ use super::listing::{Listing, file_name};
 use super::record::record;
 use super::{File, Files};
 
-/// The name of a copy until it is complete.
+/// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
 /// Keeps a directory complete and small, beside the [`Writer`](super::Writer) of its log.
 pub struct Keeper<F: Files> {
     files: F,
     listing: Listing,
-    /// The unfinished copy and its size. `None` if it could not be written.
-    copy: Option<(F::File, u64)>,
-    /// The reason why the latest copy was given up.
+    /// The unfinished snapshot and its size. `None` if it could not be written.
+    snapshot: Option<(F::File, u64)>,
+    /// The reason why the latest snapshot was given up.
     error: Option<io::Error>,
 }
 
 impl<F: Files> Keeper<F> {
-    /// Continues with a directory whose newest copy covers the log before this position.
-    pub fn new(files: F, copy: Option<u64>) -> Self {
-        let lacks_copy = copy.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_copy);
-        Self { files, listing: Listing { copy, lacks_copy, ..Listing::default() }, copy: None, error: None }
-    }
-
-    /// Notes that the log builds on content that is lost, until a copy is complete.
-    pub(super) fn lose_copy(&mut self) {
-        self.listing.lacks_copy = true;
-    }
-
-    /// Begins a copy of the content.
-    pub fn begin_copy(&mut self) {
-        match self.files.create(UNFINISHED) {
-            Ok(file) => self.copy = Some((file, 0)),
-            Err(error) => (self.copy, self.error) = (None, Some(error)),
+    /// Continues with a directory whose newest snapshot covers the log before this position.
+    pub fn new(files: F, snapshot: Option<u64>) -> Self {
+        let lacks_snapshot =
+            snapshot.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_snapshot);
+        Self {
+            files,
+            listing: Listing { snapshot, lacks_snapshot, ..Listing::default() },
+            snapshot: None,
+            error: None,
         }
     }
 
-    /// Appends a part to the copy. A copy that cannot be written is given up, and the log still has everything.
+    /// Notes that the log builds on content that is lost, until a snapshot is complete.
+    pub(super) fn lose_snapshot(&mut self) {
+        self.listing.lacks_snapshot = true;
+    }
+
+    /// Begins a snapshot of the content.
+    pub fn begin_snapshot(&mut self) {
+        match self.files.create(UNFINISHED) {
+            Ok(file) => self.snapshot = Some((file, 0)),
+            Err(error) => (self.snapshot, self.error) = (None, Some(error)),
+        }
+    }
+
+    /// Appends a part to the snapshot. A snapshot that cannot be written is given up, and the log still has everything.
     pub fn add_part(&mut self, part: &[u8]) {
-        if let Some((file, size)) = &mut self.copy {
+        if let Some((file, size)) = &mut self.snapshot {
             let record = record(part);
             *size += record.len() as u64;
             if let Err(error) = file.append(&record) {
@@ -50,11 +56,11 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Completes the copy, which covers the log before `position`, and deletes older ones. The log must be synced up to the
-    /// position at which the last part was made: the copy can hold changes from before it. Returns the copy's size, or
+    /// Completes the snapshot, which covers the log before `position`, and deletes older ones. The log must be synced up to the
+    /// position at which the last part was made: the snapshot can hold changes from before it. Returns the snapshot's size, or
     /// `None` if it was given up.
-    pub fn end_copy(&mut self, position: u64) -> Option<u64> {
-        let (file, size) = self.copy.take()?;
+    pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
+        let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
         let complete = || {
             file.sync()?;
@@ -65,19 +71,19 @@ impl<F: Files> Keeper<F> {
             self.give_up(error);
             return None;
         }
-        self.listing.copy = Some(position);
-        self.listing.lacks_copy = false;
+        self.listing.snapshot = Some(position);
+        self.listing.lacks_snapshot = false;
         Some(size)
     }
 
-    /// Takes the reason why the latest copy was given up.
+    /// Takes the reason why the latest snapshot was given up.
     pub const fn take_error(&mut self) -> Option<io::Error> {
         self.error.take()
     }
 
     fn give_up(&mut self, error: io::Error) {
-        (self.copy, self.error) = (None, Some(error));
-        // The next copy replaces it.
+        (self.snapshot, self.error) = (None, Some(error));
+        // The next snapshot replaces it.
         let _ = self.files.remove(UNFINISHED);
     }
 

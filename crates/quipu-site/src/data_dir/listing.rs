@@ -13,17 +13,17 @@ const TITLE: &str = "quipu folder 1";
 /// The files of a directory, as they are or as they must be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Listing {
-    /// The position before which the newest copy covers the log.
-    pub(super) copy: Option<u64>,
+    /// The position before which the newest snapshot covers the log.
+    pub(super) snapshot: Option<u64>,
     /// The positions at which the files of the log begin, ascending.
     pub(super) logs: Vec<u64>,
     /// The log is synced at least up to here.
     pub(super) synced: u64,
     /// The log builds on content that is lost. Another site must send it.
-    pub(super) lacks_copy: bool,
+    pub(super) lacks_snapshot: bool,
 }
 
-/// Returns the name of a file of the log, or of a copy, which begins at this position.
+/// Returns the name of a file of the log, or of a snapshot, which begins at this position.
 pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }
@@ -68,10 +68,10 @@ impl Listing {
             let (arg, position) = line.split_once(' ')?;
             let position = position.parse().ok()?;
             match arg {
-                "copy" => listing.copy = Some(position),
+                "copy" => listing.snapshot = Some(position),
                 "log" => listing.logs.push(position),
                 "synced" => listing.synced = position,
-                "lacks-copy" => listing.lacks_copy = true,
+                "lacks-copy" => listing.lacks_snapshot = true,
                 // A later release may say more.
                 _ => {}
             }
@@ -82,10 +82,10 @@ impl Listing {
     /// Writes what must be there.
     pub(super) fn write(&self, files: &impl Files) -> io::Result<()> {
         let mut text = format!("{TITLE}\n");
-        let copy = self.copy.iter().map(|copy| ("copy", copy));
+        let snapshot = self.snapshot.iter().map(|snapshot| ("copy", snapshot));
         let logs = self.logs.iter().map(|log| ("log", log));
-        let lacks_copy = self.lacks_copy.then_some(("lacks-copy", &0));
-        for (arg, position) in copy.chain(logs).chain([("synced", &self.synced)]).chain(lacks_copy) {
+        let lacks_snapshot = self.lacks_snapshot.then_some(("lacks-copy", &0));
+        for (arg, position) in snapshot.chain(logs).chain([("synced", &self.synced)]).chain(lacks_snapshot) {
             let _ = writeln!(text, "{arg} {position}");
         }
         replace(files, Self::NAME, (text + "end\n").as_bytes())
@@ -95,7 +95,7 @@ impl Listing {
     pub(super) fn is_replaced(&self, name: &str) -> bool {
         let is_before =
             |kind, first: Option<u64>| position(name, kind) < first && position(name, kind).is_some();
-        is_before("copy", self.copy) || is_before("log", self.logs.first().copied())
+        is_before("copy", self.snapshot) || is_before("log", self.logs.first().copied())
     }
 
     /// Lists the files that are there. Nothing else is known.
@@ -106,13 +106,15 @@ impl Listing {
             lean::sort(&mut positions);
             positions
         };
-        Ok(Self { copy: of("copy").pop(), logs: of("log"), ..Self::default() })
+        Ok(Self { snapshot: of("copy").pop(), logs: of("log"), ..Self::default() })
     }
 
     /// Returns the name of a file that must be there, but is not in `found`.
     pub(super) fn missing_in(&self, found: &Self, files: &impl Files) -> io::Result<Option<String>> {
-        if let Some(copy) = self.copy.filter(|copy| found.copy.is_none_or(|found| found < *copy)) {
-            return Ok(Some(file_name("copy", copy)));
+        if let Some(snapshot) =
+            self.snapshot.filter(|snapshot| found.snapshot.is_none_or(|found| found < *snapshot))
+        {
+            return Ok(Some(file_name("copy", snapshot)));
         }
         let mut missing = self.logs.iter().filter(|log| found.logs.binary_search(log).is_err());
         let missing = missing.next().map(|log| file_name("log", *log));
@@ -123,7 +125,7 @@ impl Listing {
     /// files that are no longer needed.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
         let newest = found.logs.last().copied();
-        if found.copy != self.copy || newest > self.logs.last().copied() {
+        if found.snapshot != self.snapshot || newest > self.logs.last().copied() {
             return Ok(true);
         }
         match newest.filter(|newest| *newest == self.synced) {

@@ -1,9 +1,9 @@
-//! The data directory of a site: its log, its copies of the content, and its name.
+//! The data directory of a site: its log, its snapshots of the content, and its name.
 //!
 //! The log holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
 //! files, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
-//! and a frame. A copy of the content, `copy-POSITION`, replaces all frames before that position. A start loads the
-//! newest copy and applies the frames after it again.
+//! and a frame. A snapshot of the content, `snapshot-POSITION`, replaces all frames before that position. A start loads the
+//! newest snapshot and applies the frames after it again.
 //!
 //! # Rules
 //! - **A file whose sync failed is never written or synced again.** The operating system may have dropped what the sync
@@ -82,7 +82,7 @@ pub trait File: Clone {
     /// Makes the content durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// Returns a number that no copy of the file has. It stays the same if the file is renamed.
+    /// Returns a number that no snapshot of the file has. It stays the same if the file is renamed.
     fn mark(&self) -> io::Result<u128>;
 }
 

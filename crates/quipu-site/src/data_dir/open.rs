@@ -17,7 +17,7 @@ pub struct Found {
     /// The log, for its [`Writer`](super::Writer).
     pub tail: Tail,
     /// The log builds on content that was lost before a [repair](super::repair). Another site must send it.
-    pub lacks_copy: bool,
+    pub lacks_snapshot: bool,
     /// The log ends with an incomplete write. Other sites may have what followed.
     pub is_torn: bool,
     /// Messages for the operator.
@@ -63,16 +63,16 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
     }
     // A power cut can bring back files that were deleted.
     found.logs.retain(|base| must.logs.first().is_none_or(|first| base >= first));
-    let copied = found.copy.unwrap_or(0);
-    let store = match found.copy {
+    let last_snapshot = found.snapshot.unwrap_or(0);
+    let store = match found.snapshot {
         None => Store::new(me, seed),
-        Some(copy) => load_copy(files, &file_name("copy", copy), me, seed)?,
+        Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
-    let tail = Tail { logs: found.logs, copy: found.copy, ..Tail::default() };
-    let content = Opened { store, waiting: Waiting::default(), copied };
-    let lacks_copy = must.lacks_copy && found.copy.is_none();
-    let mut found = Found { content, tail, lacks_copy, is_torn: false, notes: Vec::new() };
-    found.read_log(files, must.synced.max(copied))?;
+    let tail = Tail { logs: found.logs, snapshot: found.snapshot, ..Tail::default() };
+    let content = Opened { store, waiting: Waiting::default(), last_snapshot };
+    let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
+    let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
+    found.read_log(files, must.synced.max(last_snapshot))?;
     Ok(found)
 }
 
@@ -81,12 +81,12 @@ impl Found {
     fn read_log(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_remains(files)?;
         let logs = self.tail.logs.clone();
-        if logs.first().map_or(least > 0, |first| *first > self.content.copied) {
-            return Err(OpenError::Missing(file_name("log", self.content.copied)));
+        if logs.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
+            return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
         }
         let ends = logs.iter().skip(1).map(|next| Some(*next)).chain([None]);
         for (base, next) in logs.iter().copied().zip(ends) {
-            if next.is_some_and(|next| next <= self.content.copied) {
+            if next.is_some_and(|next| next <= self.content.last_snapshot) {
                 continue;
             }
             let name = file_name("log", base);
@@ -123,11 +123,11 @@ impl Found {
         self.tail.unsynced = bytes[distance(base, self.tail.synced)..good].to_vec();
     }
 
-    /// Leaves out the oldest files that are covered by the copy and not followed by the next one. A power cut can bring
+    /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power cut can bring
     /// back some of the files that were deleted.
     fn drop_remains(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let logs = &mut self.tail.logs;
-        let covered = logs.windows(2).filter(|pair| pair[1] <= self.content.copied);
+        let covered = logs.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
         let mut begin = 0;
         for (index, pair) in covered.enumerate() {
             let name = file_name("log", pair[0]);
@@ -161,8 +161,8 @@ fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
     true
 }
 
-/// Restores the store from a copy. Reads one record at a time, because a copy can be as large as the store.
-fn load_copy(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Result<Store, OpenError> {
+/// Restores the store from a snapshot. Reads one record at a time, because a snapshot can be as large as the store.
+fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Result<Store, OpenError> {
     let failed = |error| OpenError::File(name.to_owned(), error);
     let file = files.open(name).map_err(failed)?;
     let (mut store, mut at): (Option<Store>, u64) = (None, 0);

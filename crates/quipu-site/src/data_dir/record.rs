@@ -1,4 +1,4 @@
-//! Records: frames and parts of copies as they are stored in files, each with its length and a checksum.
+//! Records: frames and parts of snapshots as they are stored in files, each with its length and a checksum.
 
 /// Size of a record's header, in bytes: its length and its checksum.
 pub const HEAD: usize = 8;

@@ -20,8 +20,8 @@ pub struct Repaired {
     pub records: u64,
     /// The parts that are lost.
     pub lost: Vec<Lost>,
-    /// True if the content before the log is lost, because the copy is missing or damaged.
-    pub lacks_copy: bool,
+    /// True if the content before the log is lost, because the snapshot is missing or damaged.
+    pub lacks_snapshot: bool,
     /// True if the list of files is missing or damaged, so that a lost end of the log cannot be noticed.
     pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that goes on alone.
@@ -63,8 +63,8 @@ pub fn repair<F: Files>(
     let missing = must.logs.iter().filter(|log| found.logs.binary_search(log).is_err());
     let missing = missing.map(|log| Lost { file: file_name("log", *log), from: 0, until: 0 });
     repair.done.lost.extend(missing);
-    let begins_late = found.copy.is_none() && found.logs.first() > Some(&0);
-    repair.done.lacks_copy = must.lacks_copy || must.copy > found.copy || begins_late;
+    let begins_late = found.snapshot.is_none() && found.logs.first() > Some(&0);
+    repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
         None => repair.mend(to, &found, &mut progress).map_err(failed)?,
         Some(me) => repair.go_on_alone(to, &found, me, &mut progress).map_err(failed)?,
@@ -84,14 +84,15 @@ impl<F: Files> Repair<'_, F> {
     /// Copies all valid records. Positions in the new log begin at 0.
     fn mend(&mut self, to: &F, found: &Listing, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let mut keeper = Keeper::new(to.clone(), None);
-        let copy = found.copy.filter(|copy| {
-            progress(&file_name("copy", *copy));
-            keeper.begin_copy();
-            let is_whole = self.read_copy(*copy, |part| keeper.add_part(part)).is_ok_and(|is_whole| is_whole);
-            self.done.lacks_copy |= !is_whole;
+        let snapshot = found.snapshot.filter(|snapshot| {
+            progress(&file_name("copy", *snapshot));
+            keeper.begin_snapshot();
+            let is_whole =
+                self.read_snapshot(*snapshot, |part| keeper.add_part(part)).is_ok_and(|is_whole| is_whole);
+            self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
-        let (mut end, mut copied, mut logs) = (0, None, Vec::new());
+        let (mut end, mut last_snapshot, mut logs) = (0, None, Vec::new());
         for (index, base) in found.logs.iter().enumerate() {
             let name = file_name("log", *base);
             progress(&name);
@@ -99,8 +100,8 @@ impl<F: Files> Repair<'_, F> {
             logs.push(end);
             let next = found.logs.get(index + 1).copied();
             for (at, record) in self.read_log(&name, *base, next)?.records {
-                if copy.is_some_and(|copy| copy <= base + at) {
-                    copied.get_or_insert(end);
+                if snapshot.is_some_and(|snapshot| snapshot <= base + at) {
+                    last_snapshot.get_or_insert(end);
                 }
                 let record = super::record(&record);
                 file.append(&record)?;
@@ -108,11 +109,11 @@ impl<F: Files> Repair<'_, F> {
             }
             file.sync()?;
         }
-        if copy.is_some() && keeper.end_copy(copied.unwrap_or(end)).is_none() {
+        if snapshot.is_some() && keeper.end_snapshot(last_snapshot.unwrap_or(end)).is_none() {
             return Err(io::Error::other("the snapshot cannot be written"));
         }
-        if self.done.lacks_copy {
-            keeper.lose_copy();
+        if self.done.lacks_snapshot {
+            keeper.lose_snapshot();
         }
         to.sync()?;
         keeper.note(&logs, end)
@@ -128,13 +129,13 @@ impl<F: Files> Repair<'_, F> {
     ) -> io::Result<()> {
         let seed = me.incarnation;
         let mut store = None;
-        if let Some(copy) = found.copy {
-            progress(&file_name("copy", copy));
-            let is_whole = self.read_copy(copy, |part| match &mut store {
+        if let Some(snapshot) = found.snapshot {
+            progress(&file_name("copy", snapshot));
+            let is_whole = self.read_snapshot(snapshot, |part| match &mut store {
                 None => store = Store::restore(me, seed, part).ok(),
                 Some(store) => _ = store.add_piece(part),
             })?;
-            self.done.lacks_copy |= !is_whole;
+            self.done.lacks_snapshot |= !is_whole;
         }
         let mut store = store.unwrap_or_else(|| Store::new(me, seed));
         let mut lacks_flush = false;
@@ -165,18 +166,19 @@ impl<F: Files> Repair<'_, F> {
             address: String::new(),
             peers: Vec::new(),
             cluster: NonZeroU64::new(seed),
-            copy_after: u64::MAX,
-            copy_every: 0,
+            snapshot_after: u64::MAX,
+            snapshot_every: 0,
             format: store.format(),
             piece: PIECE,
         };
-        let mut site = Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, seed);
+        let mut site =
+            Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, seed);
         site.leave(seed.max(1));
         save(to, &mut site.store)
     }
 
-    /// Reads the valid parts of a copy. Returns false if some are missing.
-    fn read_copy(&mut self, position: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+    /// Reads the valid parts of a snapshot. Returns false if some are missing.
+    fn read_snapshot(&mut self, position: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         let name = file_name("copy", position);
         let file = self.from.open(&name)?;
         let (mut at, mut is_whole) = (0, true);
@@ -218,23 +220,23 @@ impl<F: Files> Repair<'_, F> {
     }
 }
 
-/// Size of the pieces of a copy, in bytes.
+/// Size of the pieces of a snapshot, in bytes.
 const PIECE: usize = 256 << 10;
 
 /// Saves a store as the only content of a directory.
 fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
-    // The copy has these changes.
+    // The snapshot has these changes.
     store.take_frames().for_each(drop);
     let mut keeper = Keeper::new(to.clone(), None);
-    keeper.begin_copy();
-    keeper.add_part(&store.copy_head());
+    keeper.begin_snapshot();
+    keeper.add_part(&store.snapshot_head());
     let mut from = Some(Cursor::default());
     while let Some(place) = from {
-        let (piece, next) = store.copy_piece(place, PIECE);
+        let (piece, next) = store.snapshot_piece(place, PIECE);
         keeper.add_part(&piece);
         from = next;
     }
-    keeper.end_copy(0).ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
+    keeper.end_snapshot(0).ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
     keeper.note(&[], 0)
 }
 

@@ -10,8 +10,8 @@ use super::{File, Files, distance};
 pub struct Tail {
     /// The positions at which the files begin, ascending.
     pub logs: Vec<u64>,
-    /// The position before which the newest copy covers the log.
-    pub copy: Option<u64>,
+    /// The position before which the newest snapshot covers the log.
+    pub snapshot: Option<u64>,
     /// The log is certainly on disk up to this position.
     pub synced: u64,
     /// Everything after that position.

@@ -41,12 +41,12 @@ impl Running {
             address: name.to_owned(),
             peers: peers.iter().map(ToString::to_string).collect(),
             cluster: Some(NonZeroU64::MIN),
-            copy_after: u64::MAX,
-            copy_every: 0,
+            snapshot_after: u64::MAX,
+            snapshot_every: 0,
             piece: 100,
             format: FORMAT,
         };
-        let opened = Opened { store: store(name, 2, frames), waiting: Waiting::default(), copied: 0 };
+        let opened = Opened { store: store(name, 2, frames), waiting: Waiting::default(), last_snapshot: 0 };
         let mut running = Self(Site::open(opened, settings, 7), MemoryLog::default(), 1000);
         if is_behind {
             running.0.note_behind();

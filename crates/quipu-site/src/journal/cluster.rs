@@ -46,7 +46,8 @@ impl Site {
         }
         self.check_gap(now, out);
         let Some(journal) = self.journal.as_ref().filter(|journal| journal.is_open()) else { return };
-        let is_founder = journal.founder == Some(me) && journal.copied.is_none() && !journal.only_reads;
+        let is_founder =
+            journal.founder == Some(me) && journal.last_snapshot.is_none() && !journal.only_reads;
         let (is_whole, founded) = (!journal.is_incomplete() && self.waiting.stuck().is_none(), journal.owner);
         if !self.is_loading() || self.target.is_some() || !is_whole {
             return;

@@ -2,7 +2,7 @@
 
 use quipu_crdt::NodeName;
 
-use crate::site::CopyStep;
+use crate::site::SnapshotStep;
 
 /// A request to the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,12 +13,12 @@ pub enum Ask {
     Append(u64, Vec<u8>),
     /// Read the messages after this position, and wait until there is one.
     Read(u64),
-    /// Open the newest copy, and read its first part.
+    /// Open the newest snapshot, and read its first part.
     Load,
-    /// Read the next part of the copy.
+    /// Read the next part of the snapshot.
     LoadMore,
-    /// Write a step of a copy. A complete copy takes the place of the previous one.
-    Save(CopyStep),
+    /// Write a step of a snapshot. A complete snapshot takes the place of the previous one.
+    Save(SnapshotStep),
     /// Remove the messages before this position.
     Trim(u64),
 }
@@ -39,9 +39,9 @@ pub enum Told<'a> {
     Appended(u64),
     /// The next messages.
     Read(&'a [Posted]),
-    /// A part of the copy, or `None` if there is no copy.
+    /// A part of the snapshot, or `None` if there is no snapshot.
     Part(Option<&'a [u8]>),
-    /// The step of the copy is written.
+    /// The step of the snapshot is written.
     Saved,
     /// The session has ended. A request without an answer may have had its effect.
     Failed,

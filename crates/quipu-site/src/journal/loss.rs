@@ -30,7 +30,7 @@ pub(super) struct Loss {
 
 impl Journal {
     pub(super) fn has_gap(&self) -> bool {
-        self.loss.until > self.copied.as_ref().map_or(0, |copied| copied.position)
+        self.loss.until > self.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position)
     }
 
     /// Returns true if the site may lack the content of removed messages.
@@ -56,8 +56,8 @@ impl Site {
 
     /// Returns true if the newest snapshot has changes that this site lacks.
     pub(super) fn lacks_snapshot(&self) -> bool {
-        let copied = self.journal.as_ref().and_then(|journal| journal.copied.as_ref());
-        copied.is_some_and(|copied| !self.store.knows(&copied.version))
+        let last_snapshot = self.journal.as_ref().and_then(|journal| journal.last_snapshot.as_ref());
+        last_snapshot.is_some_and(|last_snapshot| !self.store.knows(&last_snapshot.version))
     }
 
     /// Notes how far the site has everything, and reports the beginning and the end of a gap.

@@ -31,7 +31,7 @@ impl Site {
         if let Some(journal) = &mut self.journal {
             // The directory can be that of a member which will write again, and whose last frames the journal lacks.
             let _ = journal.progress.pass_known(log);
-            let needed = journal.needed(now.steady).min(self.copies.newest());
+            let needed = journal.needed(now.steady).min(self.snapshots.newest());
             out.push(Effect::DropLogBefore(needed));
         }
         if !self.is_loading() {

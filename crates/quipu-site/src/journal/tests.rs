@@ -8,7 +8,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, Replies, Store};
 
 use super::{Ask, ON_JOURNAL, Posted, Told};
-use crate::{CopyStep, Effect, Input, MemoryLog, Now, Opened, Settings, Site, Waiting};
+use crate::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, SnapshotStep, Waiting};
 
 /// Creates a site of a cluster, or a new one.
 fn site(name: &str, cluster: u64) -> Site {
@@ -17,12 +17,12 @@ fn site(name: &str, cluster: u64) -> Site {
         address: format!("{ON_JOURNAL}{name}"),
         peers: Vec::new(),
         cluster: NonZeroU64::new(cluster),
-        copy_after: u64::MAX,
-        copy_every: 0,
+        snapshot_after: u64::MAX,
+        snapshot_every: 0,
         piece: 100,
         format: FORMAT,
     };
-    Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, cluster)
+    Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, cluster)
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn frames_are_appended_only_after_the_first_message_of_the_session_was_read() {
 }
 
 #[test]
-fn no_copy_begins_while_a_frame_waits_for_another_one() {
+fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
     let (mut paris, fence) = Paris::begin();
     for told in [Told::Appended(1), Told::Part(None), Told::Read(&[fence])] {
         paris.tell(told);
@@ -104,9 +104,9 @@ fn no_copy_begins_while_a_frame_waits_for_another_one() {
         tokyo.take_frames().next().unwrap().bytes
     });
     paris.0.journal.as_mut().unwrap().must_save = true;
-    let copies = [second, first].map(|frame| {
+    let snapshots = [second, first].map(|frame| {
         paris.0.learn(frame, &mut paris.1, Now::default()).unwrap();
-        paris.step(Input::Tick).contains(&Ask::Save(CopyStep::Begin))
+        paris.step(Input::Tick).contains(&Ask::Save(SnapshotStep::Begin))
     });
-    assert_eq!(copies, [false, true]);
+    assert_eq!(snapshots, [false, true]);
 }

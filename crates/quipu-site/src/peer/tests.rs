@@ -1,7 +1,7 @@
 //! Tests of links between two machines.
 
 use super::*;
-use crate::copies::tests::site;
+use crate::snapshots::tests::site;
 use crate::{Input, MemoryLog};
 
 /// The site can have flushed before it received a frame. Its flush can arrive after its report, and then needs the frame.

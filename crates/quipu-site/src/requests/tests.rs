@@ -13,7 +13,7 @@ use quipu_store::{RESERVED, Replies};
 use serde_bytes::ByteBuf;
 
 use super::*;
-use crate::copies::tests::site;
+use crate::snapshots::tests::site;
 use crate::{Input, MemoryLog};
 
 thread_local! {

@@ -27,8 +27,8 @@ struct Process {
     has_file: bool,
     /// A sync that is running.
     sync: Option<Sync<Open>>,
-    /// The unfinished copy: the position before which it covers the log, and the place at which its next part begins.
-    copy: Option<(u64, Option<Cursor>)>,
+    /// The unfinished snapshot: the position before which it covers the log, and the place at which its next part begins.
+    snapshot: Option<(u64, Option<Cursor>)>,
 }
 
 /// The count at each position of the log.
@@ -58,9 +58,9 @@ impl Process {
         if !opened.content.waiting.is_empty() {
             return Err("a frame is missing in the middle of the log".to_owned());
         }
-        let keeper = Keeper::new(disk.clone(), opened.tail.copy);
+        let keeper = Keeper::new(disk.clone(), opened.tail.snapshot);
         let writer = Writer::new(disk.clone(), opened.tail);
-        Ok(Self { store: opened.content.store, writer, keeper, has_file: false, sync: None, copy: None })
+        Ok(Self { store: opened.content.store, writer, keeper, has_file: false, sync: None, snapshot: None })
     }
 
     /// Executes commands, and adds their frame to the log.
@@ -79,22 +79,22 @@ impl Process {
         }
     }
 
-    /// Makes a copy in steps, and forgets the log that it replaces.
-    fn copy(&mut self) {
-        match self.copy {
+    /// Makes a snapshot in steps, and forgets the log that it replaces.
+    fn snapshot(&mut self) {
+        match self.snapshot {
             None => {
-                self.keeper.begin_copy();
-                self.keeper.add_part(&self.store.copy_head());
-                self.copy = Some((self.writer.end(), Some(Cursor::default())));
+                self.keeper.begin_snapshot();
+                self.keeper.add_part(&self.store.snapshot_head());
+                self.snapshot = Some((self.writer.end(), Some(Cursor::default())));
             }
             Some((position, Some(from))) => {
-                let (part, next) = self.store.copy_piece(from, 20);
+                let (part, next) = self.store.snapshot_piece(from, 20);
                 self.keeper.add_part(&part);
-                self.copy = Some((position, next));
+                self.snapshot = Some((position, next));
             }
             Some((position, None)) if self.writer.synced() == self.writer.end() => {
-                self.copy = None;
-                if self.keeper.end_copy(position).is_some() {
+                self.snapshot = None;
+                if self.keeper.end_snapshot(position).is_some() {
                     self.writer.drop_before(position);
                 }
             }
@@ -124,7 +124,7 @@ fn run(seed: u64) -> Result<usize, String> {
                     let _ = process.writer.end_sync(sync.run());
                 }
             }
-            80..87 => process.copy(),
+            80..87 => process.snapshot(),
             87..90 => _ = process.keeper.note(process.writer.logs(), process.writer.synced()),
             90..93 => disk.set_room(if rng.bool() { rng.usize(..300) } else { usize::MAX }),
             93..95 => disk.set_failing(if rng.bool() { rng.usize(1..4) } else { 0 }),
@@ -190,7 +190,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
         process.writer.write().unwrap();
         process.writer.sync().unwrap();
         if step < 20 {
-            process.copy();
+            process.snapshot();
         }
     }
     process.keeper.note(process.writer.logs(), process.writer.synced()).unwrap();
@@ -200,7 +200,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
     for name in names {
         let length = disk.open(&name).unwrap().bytes().len();
         for left in [None, Some(0), Some(length / 2), Some(length - 1)] {
-            let disk = disk.copy();
+            let disk = disk.snapshot();
             match left {
                 None => disk.remove(&name).unwrap(),
                 Some(left) => disk.open(&name).unwrap().cut(left as u64).unwrap(),
@@ -222,7 +222,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
     };
     let middle = commit(&mut process);
     process.keeper.note(process.writer.logs(), middle).unwrap();
-    let other = disk.copy();
+    let other = disk.snapshot();
     commit(&mut process);
     // Another process has continued from the middle.
     let mut process = Process::start(&other, 2).unwrap();
@@ -238,13 +238,13 @@ fn a_copied_directory_has_another_number() {
     let (disk, number) =
         (Disk::new(1), |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap());
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);
-    let copy = disk.copy();
+    let snapshot = disk.snapshot();
     disk.cut_power();
     assert_eq!(number(&disk, 3, false), [1]);
-    assert_eq!([4, 5].map(|new| number(&copy, new, false)), [[4], [4]]);
-    // The copy takes the place of the original.
-    assert_eq!(number(&copy, 6, true), [4, 1]);
-    assert_eq!(number(&copy, 7, false), [4, 1]);
+    assert_eq!([4, 5].map(|new| number(&snapshot, new, false)), [[4], [4]]);
+    // The snapshot takes the place of the original.
+    assert_eq!(number(&snapshot, 6, true), [4, 1]);
+    assert_eq!(number(&snapshot, 7, false), [4, 1]);
 }
 
 #[test]

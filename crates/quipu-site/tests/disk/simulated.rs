@@ -31,9 +31,9 @@ struct State {
     failing: usize,
     /// Number of faults so far.
     faults: usize,
-    /// The number of this disk, and of its copies and all theirs.
+    /// The number of this disk, and of its snapshots and all theirs.
     number: u128,
-    copies: Rc<Cell<u128>>,
+    snapshots: Rc<Cell<u128>>,
 }
 
 /// The content of a file, as processes see it, and as it is on disk.
@@ -58,7 +58,7 @@ impl Disk {
             failing: 0,
             faults: 0,
             number: 0,
-            copies: Rc::default(),
+            snapshots: Rc::default(),
         })))
     }
 
@@ -78,14 +78,14 @@ impl Disk {
     }
 
     /// Returns a copy of the directory, as processes see it.
-    pub(crate) fn copy(&self) -> Self {
+    pub(crate) fn snapshot(&self) -> Self {
         let mut state = self.0.borrow().clone();
         for node in &mut state.nodes {
             (node.saved, node.dirty) = (node.bytes.clone(), BTreeSet::new());
         }
         state.saved_names = state.names.clone();
-        state.copies.set(state.copies.get() + 1);
-        state.number = state.copies.get();
+        state.snapshots.set(state.snapshots.get() + 1);
+        state.number = state.snapshots.get();
         Self(Rc::new(RefCell::new(state)))
     }
 

@@ -54,7 +54,7 @@ pub(crate) enum Event {
     Cut,
     /// A bit of a stopped site's log changes.
     Damage,
-    /// A directory is replaced with an earlier copy.
+    /// A directory is replaced with an earlier snapshot.
     Backup,
     /// A copy of a directory runs as another site, at first alone.
     Twin,
@@ -430,7 +430,7 @@ impl World {
     pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
         let Some(backup) = self.places[site].backup.take() else {
-            self.places[site].backup = Some(self.places[site].directory.copy());
+            self.places[site].backup = Some(self.places[site].directory.snapshot());
             return;
         };
         self.tell(|| format!("s{site} is restored from a backup"));
@@ -439,20 +439,20 @@ impl World {
         self.start(site);
     }
 
-    /// Starts a copy of a site's directory as a site of its own. At first it is cut off.
+    /// Starts a snapshot of a site's directory as a site of its own. At first it is cut off.
     fn copy_directory(&mut self, site: usize) {
         self.commit(site);
         if self.site(site).is_loading() {
             return;
         }
-        let directory = self.places[site].directory.copy();
+        let directory = self.places[site].directory.snapshot();
         let twin = self.add_place(directory);
-        // The copy first runs under the name of the original.
+        // The snapshot first runs under the name of the original.
         let name = self.places[site].name.clone();
         self.places[twin].name = name;
         self.start(twin);
         let incarnation = self.site(twin).store.id();
-        self.copies.insert(incarnation);
+        self.snapshots.insert(incarnation);
         (0..3).for_each(|_| self.use_site(twin));
         self.crash(twin);
         self.places[twin].name = format!("s{twin}");

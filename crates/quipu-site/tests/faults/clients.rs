@@ -337,7 +337,7 @@ impl World {
                 let clocks = self.running().into_iter().map(|other| self.site(other).store.now());
                 let hidden = clocks.min().unwrap_or(0);
                 let is_member = |one: &&Operation| {
-                    !self.copies.contains(&one.incarnation)
+                    !self.snapshots.contains(&one.incarnation)
                         && members.contains_key(one.incarnation.node.as_str())
                 };
                 let longer =

@@ -5,7 +5,7 @@ use quipu_site::data_dir::{
     Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, is_behind, mark_behind,
     open, record, records,
 };
-use quipu_site::{CopyStep, Entry, Log, Opened};
+use quipu_site::{Entry, Log, Opened, SnapshotStep};
 use quipu_store::Frame;
 
 use crate::simulated::Disk;
@@ -15,7 +15,7 @@ pub(crate) struct Directory {
     disk: Disk,
     pub(crate) log: DirectoryLog,
     keeper: Keeper<Disk>,
-    copied: u64,
+    last_snapshot: u64,
     /// The latest incarnation, for a world that uses it again.
     incarnation: Option<ReplicaId>,
 }
@@ -43,12 +43,12 @@ impl Default for Directory {
 impl Directory {
     fn new(disk: Disk) -> Self {
         let log = DirectoryLog { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
-        Self { keeper: Keeper::new(disk.clone(), None), disk, log, copied: 0, incarnation: None }
+        Self { keeper: Keeper::new(disk.clone(), None), disk, log, last_snapshot: 0, incarnation: None }
     }
 
     /// Returns a copy of the directory, which nobody uses.
-    pub(crate) fn copy(&self) -> Self {
-        Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
+    pub(crate) fn snapshot(&self) -> Self {
+        Self { incarnation: self.incarnation, ..Self::new(self.disk.snapshot()) }
     }
 
     /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a
@@ -69,8 +69,8 @@ impl Directory {
         let numbers =
             std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
         found.content.store.set_directories(numbers.expect("some attempt succeeds"));
-        self.keeper = Keeper::new(self.disk.clone(), found.tail.copy);
-        self.copied = found.content.copied;
+        self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
+        self.last_snapshot = found.content.last_snapshot;
         self.log.writer = Writer::new(self.disk.clone(), found.tail);
         self.sync();
         self.log.read_frames(&self.disk);
@@ -91,16 +91,16 @@ impl Directory {
         let _ = self.keeper.note(self.log.writer.logs(), self.log.writer.synced());
     }
 
-    /// Saves a part of a copy. Returns the position of a copy that has ended, and the size of a complete one.
-    pub(crate) fn save(&mut self, step: CopyStep) -> Option<(u64, Option<u64>)> {
+    /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
+    pub(crate) fn save(&mut self, step: SnapshotStep) -> Option<(u64, Option<u64>)> {
         match step {
-            CopyStep::Begin => self.keeper.begin_copy(),
-            CopyStep::Part(part) => self.keeper.add_part(&part),
-            CopyStep::End(position) => {
+            SnapshotStep::Begin => self.keeper.begin_snapshot(),
+            SnapshotStep::Part(part) => self.keeper.add_part(&part),
+            SnapshotStep::End(position) => {
                 self.sync();
-                let size = self.keeper.end_copy(position);
+                let size = self.keeper.end_snapshot(position);
                 if size.is_some() {
-                    self.copied = position;
+                    self.last_snapshot = position;
                 }
                 return Some((position, size));
             }
@@ -108,9 +108,9 @@ impl Directory {
         None
     }
 
-    /// Returns the position up to which the copy covers the log.
-    pub(crate) const fn copied(&self) -> u64 {
-        self.copied
+    /// Returns the position up to which the snapshot covers the log.
+    pub(crate) const fn last_snapshot(&self) -> u64 {
+        self.last_snapshot
     }
 
     /// Returns the frames of the log from a number on.

@@ -1,7 +1,7 @@
 //! An engine that keeps the journal, and its faults.
 
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, CopyStep, Input, Posted, Told};
+use quipu_site::{Ask, Input, Posted, SnapshotStep, Told};
 
 use crate::classes::Event;
 use crate::disk::Directory;
@@ -16,7 +16,7 @@ pub(crate) struct Engine {
     /// The number of messages that were removed from the beginning.
     trimmed: usize,
     messages: Vec<Posted>,
-    copy: Option<Vec<Vec<u8>>>,
+    snapshot: Option<Vec<Vec<u8>>>,
 }
 
 /// The requests on their way, and the state of each site's session.
@@ -38,9 +38,9 @@ struct Call {
 #[derive(Clone, Default)]
 struct Session {
     number: u64,
-    /// The parts of an unfinished copy.
-    copy: Vec<Vec<u8>>,
-    /// The next part of the copy that is being read, as it was at the beginning.
+    /// The parts of an unfinished snapshot.
+    snapshot: Vec<Vec<u8>>,
+    /// The next part of the snapshot that is being read, as it was at the beginning.
     part: usize,
     loading: Option<Vec<Vec<u8>>>,
 }
@@ -109,17 +109,17 @@ impl Journal {
             Ask::Read(after) => Answer::Read(engine.after(after).iter().take(MOST).cloned().collect()),
             Ask::Load | Ask::LoadMore => {
                 if ask == Ask::Load {
-                    (session.loading, session.part) = (engine.copy.clone(), 0);
+                    (session.loading, session.part) = (engine.snapshot.clone(), 0);
                 }
                 session.part += 1;
-                let part = session.loading.as_ref().and_then(|copy| copy.get(session.part - 1));
+                let part = session.loading.as_ref().and_then(|snapshot| snapshot.get(session.part - 1));
                 Answer::Part(part.cloned())
             }
             Ask::Save(step) => {
                 match step {
-                    CopyStep::Begin => session.copy.clear(),
-                    CopyStep::Part(part) => session.copy.push(part),
-                    CopyStep::End(_) => engine.copy = Some(std::mem::take(&mut session.copy)),
+                    SnapshotStep::Begin => session.snapshot.clear(),
+                    SnapshotStep::Part(part) => session.snapshot.push(part),
+                    SnapshotStep::End(_) => engine.snapshot = Some(std::mem::take(&mut session.snapshot)),
                 }
                 Answer::Saved
             }
@@ -174,7 +174,9 @@ impl World {
         }
         let is_trim = matches!(ask, Ask::Trim(_));
         match &ask {
-            Ask::Save(CopyStep::End(position)) => self.tell(|| format!("s{at} has copied up to {position}")),
+            Ask::Save(SnapshotStep::End(position)) => {
+                self.tell(|| format!("s{at} has copied up to {position}"))
+            }
             Ask::Trim(position) => {
                 self.tell(|| format!("s{at} removes what the journal has before {position}"));
             }
@@ -223,7 +225,7 @@ impl World {
     /// Lets a new site join while all others are stopped.
     pub(crate) fn join_alone(&mut self) -> Result<(), String> {
         for _ in 0..20 {
-            // A copy can be due.
+            // A snapshot can be due.
             self.now += 200;
             self.running().into_iter().for_each(|at| self.round(at));
             while self.deliver() {}
@@ -277,10 +279,10 @@ impl World {
     /// Takes the engine back to what it had synced last.
     pub(crate) fn strike_engine(&mut self) {
         self.tell(|| "the engine loses its end".to_owned());
-        // The copy is in another file.
+        // The snapshot is in another file.
         let mut engine = self.journal.on_disk.clone();
         if self.rng.bool() {
-            engine.copy.clone_from(&self.journal.engine.copy);
+            engine.snapshot.clone_from(&self.journal.engine.snapshot);
         }
         self.journal.engine = engine;
         for at in self.running() {

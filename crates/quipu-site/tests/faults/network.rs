@@ -13,15 +13,15 @@ impl World {
             None => Some(message),
         };
         let Some(message) = message else { return };
-        let is_copy = is_of_copy(&message);
+        let is_snapshot = is_of_snapshot(&message);
         if self.cuts.contains(&(from, to)) {
-            if is_copy {
+            if is_snapshot {
                 self.unlink(from, to);
             }
             return;
         }
-        // A copy needs a connection that keeps order, as TCP does.
-        if self.class.loses && !is_copy {
+        // A snapshot needs a connection that keeps order, as TCP does.
+        if self.class.loses && !is_snapshot {
             if self.rng.u8(..8) == 0 {
                 return;
             }
@@ -39,22 +39,22 @@ impl World {
         }
         let mut at = self.rng.usize(..self.network.len());
         let (from, to, _) = self.network[at];
-        let is_copy = is_of_copy(&self.network[at].2);
-        if !self.class.loses || is_copy {
+        let is_snapshot = is_of_snapshot(&self.network[at].2);
+        if !self.class.loses || is_snapshot {
             let is_next = |(one, other, message): &(usize, usize, Vec<u8>)| {
-                (*one, *other) == (from, to) && (!self.class.loses || is_of_copy(message))
+                (*one, *other) == (from, to) && (!self.class.loses || is_of_snapshot(message))
             };
             at = self.network.iter().position(is_next).unwrap_or(at);
         }
         let (from, to, message) = self.network.remove(at);
         if self.cuts.contains(&(from, to)) {
-            if is_of_copy(&message) {
+            if is_of_snapshot(&message) {
                 self.unlink(from, to);
             }
             return true;
         }
         let name = NodeName::new(&self.places[from].name);
-        if let Some(Message::Frame(frame) | Message::CopyHead(frame)) = Message::decode(&message)
+        if let Some(Message::Frame(frame) | Message::SnapshotHead(frame)) = Message::decode(&message)
             && frame.first() > Some(&self.places[to].format)
         {
             self.problem.get_or_insert(format!("s{to} cannot read what s{from} sends"));
@@ -64,7 +64,7 @@ impl World {
     }
 }
 
-fn is_of_copy(message: &[u8]) -> bool {
+fn is_of_snapshot(message: &[u8]) -> bool {
     let message = Message::decode(message);
-    matches!(message, Some(Message::CopyHead(_) | Message::CopyPiece(_) | Message::CopyEnd(_)))
+    matches!(message, Some(Message::SnapshotHead(_) | Message::SnapshotPiece(_) | Message::SnapshotEnd(_)))
 }

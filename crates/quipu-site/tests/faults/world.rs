@@ -17,7 +17,7 @@ use crate::journal::Journal;
 use crate::misdeeds::Misdeed;
 use crate::stock::Trade;
 
-/// Size of the pieces of a copy, small enough for changes between them.
+/// Size of the pieces of a snapshot, small enough for changes between them.
 const PIECE: usize = 100;
 
 /// Bytes of frames that a site remembers for a flush. What is on its way can be more, and is then read from the log. The log
@@ -47,7 +47,7 @@ pub(crate) struct World {
     /// Directions that lose everything, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// The incarnations of copied directories that ran under the name of the original. They are no members.
-    pub(crate) copies: BTreeSet<ReplicaId>,
+    pub(crate) snapshots: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
     /// True once a site has merged two snapshots.
@@ -93,7 +93,7 @@ impl World {
             network: Vec::new(),
             links: BTreeSet::new(),
             cuts: BTreeSet::new(),
-            copies: BTreeSet::new(),
+            snapshots: BTreeSet::new(),
             hopeless: None,
             has_merged: false,
             problem: None,
@@ -105,7 +105,7 @@ impl World {
         for at in 1..class.sites {
             // The first sites begin with the same content.
             let directory =
-                if class.journal { Directory::default() } else { world.places[0].directory.copy() };
+                if class.journal { Directory::default() } else { world.places[0].directory.snapshot() };
             world.add_place(directory);
             world.start(at);
             world.sync(at);
@@ -188,7 +188,7 @@ impl World {
         if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.limit_recent(RECENT);
         }
-        // An id must be remembered for longer than a copy takes, which is long here if a site waits for the engine.
+        // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
         if self.class.event == Event::Cut && !self.class.power && !self.class.journal {
             opened.store.remember_ids(IDS);
         }
@@ -198,8 +198,8 @@ impl World {
             address: if is_on_journal { format!("{ON_JOURNAL}{address}") } else { address },
             peers: if is_on_journal { Vec::new() } else { self.places[at].peers.clone() },
             cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_journal),
-            copy_after: 25 * self.class.keeps as u64,
-            copy_every: 0,
+            snapshot_after: 25 * self.class.keeps as u64,
+            snapshot_every: 0,
             piece: PIECE,
             format: self.places[at].format,
         };
@@ -348,10 +348,10 @@ impl World {
                     self.connect(at, other);
                 }
             }
-            Effect::Copy(step) => {
+            Effect::Snapshot(step) => {
                 if let Some((position, size)) = self.places[at].directory.save(step) {
                     self.acknowledge(at);
-                    self.step(at, Input::Copied(position, size));
+                    self.step(at, Input::SnapshotSaved(position, size));
                 }
             }
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
@@ -417,8 +417,8 @@ impl World {
             let covered = directory.copied();
             directory.drop_log_before(covered);
         }
-        if self.site(at).is_copying() {
-            self.step(at, Input::CopyRoom);
+        if self.site(at).is_snapshotting() {
+            self.step(at, Input::SnapshotRoom);
         }
         for other in 0..self.places.len() {
             if self.links.contains(&(at.min(other), at.max(other))) {
@@ -458,7 +458,7 @@ impl World {
             let first = versions.iter().fold(VersionVector::default(), Lattice::joined);
             let is_idle = running.iter().all(|at| {
                 let site = self.site(*at);
-                !site.is_loading() && !site.is_copying() && site.store.missing().is_empty()
+                !site.is_loading() && !site.is_snapshotting() && site.store.missing().is_empty()
             });
             if is_idle && versions.iter().all(|version| *version == first) {
                 return Ok(());

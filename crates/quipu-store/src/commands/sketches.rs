@@ -17,14 +17,14 @@ const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogL
 impl Store {
     /// Returns the sketch under a key.
     fn sketch(&self, key: &[u8]) -> Result<Option<Sketch>, Failure> {
-        match self.copied_sketch(key)? {
+        match self.sketch_image(key)? {
             None => Ok(self.part(key)?.map(Shares::union)),
             copied => Ok(copied),
         }
     }
 
     /// Returns the sketch if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
-    fn copied_sketch(&self, key: &[u8]) -> Result<Option<Sketch>, Failure> {
+    fn sketch_image(&self, key: &[u8]) -> Result<Option<Sketch>, Failure> {
         if self.get(key).and_then(Content::kind) != Some(Kind::String) {
             return Ok(None);
         }
@@ -34,7 +34,7 @@ impl Store {
 
     /// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its expiry.
     fn open_sketch(&mut self, key: &[u8]) -> Result<(), Failure> {
-        if let Some(sketch) = self.copied_sketch(key)? {
+        if let Some(sketch) = self.sketch_image(key)? {
             let expiry = self.get(key).map_or(NEVER, Content::expiry);
             empty(self, key);
             self.add_registers(key, &sketch);

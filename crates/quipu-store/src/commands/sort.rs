@@ -148,7 +148,7 @@ fn sorted<'a>(
     for element in elements {
         let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, pattern, element));
         let weight = if is_alphabetic {
-            copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
+            copied += if let Some(Cow::Owned(snapshot)) = &value { snapshot.len() } else { 0 };
             if copied > MAX_COPIED {
                 return Err(TOO_LARGE);
             }

@@ -66,7 +66,7 @@ impl Bits {
         }
     }
 
-    /// Returns true if the author had seen all old changes. Otherwise its change is older than them, and a copy already had it.
+    /// Returns true if the author had seen all old changes. Otherwise its change is older than them, and a snapshot already had it.
     fn is_old_seen(&self, author: &Author<'_>) -> bool {
         self.marks.iter().all(|mark| is_seen_dot(author, *mark))
     }
@@ -118,7 +118,7 @@ impl Bits {
         !self.is_alive() && self.zeros.is_empty()
     }
 
-    /// Returns the approximate size in a copy.
+    /// Returns the approximate size in a snapshot.
     pub(super) fn size(&self) -> usize {
         self.old.len() + 16 * (self.recent() + self.zeros.len())
     }
@@ -269,12 +269,12 @@ impl Scalar {
         self.more.as_ref()?.bits.as_deref()
     }
 
-    /// Returns the changed bits for a copy of the store.
-    pub(crate) fn copied_bits(&self) -> Option<Cow<'_, Bits>> {
+    /// Returns the changed bits for a snapshot of the store.
+    pub(crate) fn bits_image(&self) -> Option<Cow<'_, Bits>> {
         self.bits().map(Cow::Borrowed)
     }
 
-    /// Adds changed bits of a copy. `name` converts their dots into those of this store.
+    /// Adds changed bits of a snapshot. `name` converts their dots into those of this store.
     pub(crate) fn restore_bits(&mut self, bits: Option<Cow<'_, Bits>>, name: &impl Fn(Dot) -> Dot) {
         if let Some(bits) = bits {
             let mut bits = bits.into_owned();

@@ -42,13 +42,13 @@ impl Default for Recent {
 }
 
 impl Recent {
-    /// Restores what a copy contains.
+    /// Restores what a snapshot contains.
     pub(crate) fn restored(removed: Vec<u64>, frames: Vec<Frame>) -> Self {
         let size = frames.iter().map(|frame| frame.bytes.len()).sum();
         Self { frames: frames.into(), size, removed, ..Self::default() }
     }
 
-    /// Returns the parts that a copy contains.
+    /// Returns the parts that a snapshot contains.
     pub(crate) fn parts(&self) -> (&[u64], impl ExactSizeIterator<Item = &Frame>) {
         (&self.removed, self.frames.iter())
     }
@@ -103,7 +103,7 @@ impl Recent {
 impl Store {
     /// Allows `FLUSHALL` to be one change instead of one for each key. Every other site must be linked, and this one must
     /// have had everything that they had at some time since its start. Otherwise another site might no longer remember what
-    /// this one lacks, and would need a copy of the content.
+    /// this one lacks, and would need a snapshot of the content.
     pub const fn allow_flush(&mut self, is_allowed: bool) {
         self.may_flush = is_allowed;
     }
@@ -135,13 +135,13 @@ impl Store {
     }
 
     /// Returns how often one change has removed everything. Keys then have other positions in a
-    /// [copy](Store::copy_piece), which must begin again.
+    /// [snapshot](Store::snapshot_piece), which must begin again.
     pub const fn flushes(&self) -> u64 {
         self.flushes
     }
 
-    /// Makes unfinished copies begin again, as a flush does.
-    pub(crate) const fn restart_copies(&mut self) {
+    /// Makes unfinished snapshots begin again, as a flush does.
+    pub(crate) const fn restart_snapshots(&mut self) {
         self.flushes += 1;
     }
 

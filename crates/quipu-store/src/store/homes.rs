@@ -193,7 +193,7 @@ impl Decisions {
         self.home_of(key).is_some_and(|(_, home)| home.site == me.node.as_str())
     }
 
-    /// Appends what format 6 has added to the head of a copy.
+    /// Appends what format 6 has added to the head of a snapshot.
     pub(crate) fn extend_head(&self, head: Vec<u8>, format: u8) -> Vec<u8> {
         if format < SERIES {
             return head;

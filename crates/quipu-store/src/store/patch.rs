@@ -152,7 +152,7 @@ mod tests {
     use crate::{Cursor, FORMAT, OLDEST, Receipt, Replies};
 
     #[test]
-    fn a_frame_is_as_long_as_the_change_and_a_copy_knows_what_its_frames_repeat() {
+    fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
         let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         let long = vec![b'x'; 1 << 20];
@@ -171,7 +171,7 @@ mod tests {
                 assert!(index == 0 || frame.len() < most, "{} bytes for {index}", frame.len());
                 assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
                 if index == 0 {
-                    (head, frames) = (paris.copy_head(), Vec::new());
+                    (head, frames) = (paris.snapshot_head(), Vec::new());
                 } else {
                     frames.push(frame);
                 }
@@ -181,7 +181,7 @@ mod tests {
         assert!(paris.changes.capacity() <= BUFFER, "the memory of the longest change is not kept");
         // The frames after the head repeat changes that the piece already has. What the first patch refers to is gone.
         let mut oslo = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &head).unwrap();
-        oslo.add_piece(&paris.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
+        oslo.add_piece(&paris.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
         for frame in frames {
             assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
         }
@@ -201,16 +201,16 @@ mod tests {
         tokyo.execute(&[b"SET", b"k", b"tokyo"], &mut Replies::default());
         let patch = paris.take_frames().next().unwrap().bytes;
         tokyo.take_frames().for_each(drop);
-        let mut copy =
-            Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.copy_head()).unwrap();
-        copy.add_piece(&tokyo.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
-        assert_eq!(copy.receive(&patch), Ok(Receipt::Applied));
-        assert_eq!(copy.missing(), [(b"k".to_vec(), "paris".into())]);
-        copy.take_place_of(&mut paris);
-        assert_eq!((copy.missing(), copy.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
+        let mut snapshot =
+            Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.snapshot_head()).unwrap();
+        snapshot.add_piece(&tokyo.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+        assert_eq!(snapshot.receive(&patch), Ok(Receipt::Applied));
+        assert_eq!(snapshot.missing(), [(b"k".to_vec(), "paris".into())]);
+        snapshot.take_place_of(&mut paris);
+        assert_eq!((snapshot.missing(), snapshot.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
         // Others still lack it.
-        copy.write_out(b"k");
-        assert_eq!(copy.take_frames().count(), 1);
+        snapshot.write_out(b"k");
+        assert_eq!(snapshot.take_frames().count(), 1);
     }
 
     #[test]

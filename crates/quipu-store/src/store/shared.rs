@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_survives_a_concurrent_copy_of_an_older_revision() {
+    fn a_deletion_survives_a_concurrent_snapshot_of_an_older_revision() {
         let (mut at_ann, mut at_bob, mut other) =
             (range("ann", 2000), range("bob", 3000), range("bob", 1000));
         other.set_shared(USER, Some(b"on"));

@@ -305,21 +305,21 @@ fn counters_show_what_their_history_says_and_sites_converge() {
 }
 
 #[test]
-fn a_copy_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
+fn a_snapshot_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
         (0..40).for_each(|_| _ = cluster.step());
         cluster.seal(0);
         // The frames that site 0 has applied, in the order of its log.
         let source = &cluster.sites[0].store;
-        let (head, version) = (source.copy_head(), source.version());
+        let (head, version) = (source.snapshot_head(), source.version());
         let me = ReplicaId::new(NodeName::new("copy"), 1);
-        let mut copy = Store::restore(me, 3, &head).unwrap();
+        let mut snapshot = Store::restore(me, 3, &head).unwrap();
         let mut next = Some(Cursor::default());
         let mut log = Vec::new();
         while let Some(from) = next {
-            let (piece, after) = cluster.sites[0].store.copy_piece(from, 1);
-            copy.add_piece(&piece).unwrap();
+            let (piece, after) = cluster.sites[0].store.snapshot_piece(from, 1);
+            snapshot.add_piece(&piece).unwrap();
             next = after;
             for _ in 0..4 {
                 // Only site 0 makes changes and receives frames.
@@ -336,23 +336,23 @@ fn a_copy_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
         }
         // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some cause further
         // frames.
-        while copy.version() != cluster.sites[0].store.version() || version == copy.version() {
+        while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
             let source = &mut cluster.sites[0].store;
             let applied = |store: &mut Store| {
                 log.iter().filter(|frame| store.receive(frame) == Ok(Receipt::Applied)).count()
             };
-            let moved = applied(source) + applied(&mut copy);
-            log.extend(source.take_frames().chain(copy.take_frames()).map(|frame| frame.bytes));
-            if moved == 0 && copy.version() == source.version() {
+            let moved = applied(source) + applied(&mut snapshot);
+            log.extend(source.take_frames().chain(snapshot.take_frames()).map(|frame| frame.bytes));
+            if moved == 0 && snapshot.version() == source.version() {
                 break;
             }
         }
-        assert_eq!(copy.dump(), cluster.sites[0].store.dump(), "seed {seed}");
+        assert_eq!(snapshot.dump(), cluster.sites[0].store.dump(), "seed {seed}");
     }
 }
 
 #[test]
-fn a_copy_of_large_keys_consists_of_small_pieces() {
+fn a_snapshot_of_large_keys_consists_of_small_pieces() {
     const PIECE: usize = 10_000;
     let mut store = restart(&[], 1);
     store.write_format(FORMAT);
@@ -366,16 +366,16 @@ fn a_copy_of_large_keys_consists_of_small_pieces() {
         call(&mut store, &format!("XADD stream * field {long}{number}"));
     }
     _ = store.take_frames().count();
-    let mut copy = Store::restore(store.id(), 2, &store.copy_head()).unwrap();
+    let mut snapshot = Store::restore(store.id(), 2, &store.snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
     while let Some(from) = next {
-        let (piece, after) = store.copy_piece(from, PIECE);
+        let (piece, after) = store.snapshot_piece(from, PIECE);
         // A chunk of a list or a stream can have 4 KB.
         assert!(piece.len() < PIECE * 3 / 2, "{} bytes", piece.len());
-        copy.add_piece(&piece).unwrap();
+        snapshot.add_piece(&piece).unwrap();
         next = after;
     }
-    assert_eq!(copy.dump(), store.dump());
+    assert_eq!(snapshot.dump(), store.dump());
 }
 
 /// Starts a site again: a new incarnation, with the frames of the earlier ones.
@@ -404,7 +404,7 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
         [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
     ahead.set_time(1_030_000);
     old.set_time(1_000_000);
-    let mut new = Store::restore(old.id(), 7, &ahead.copy_head()).unwrap();
+    let mut new = Store::restore(old.id(), 7, &ahead.snapshot_head()).unwrap();
     new.take_place_of(&mut old);
     assert_eq!(new.now(), 1_000_000);
 }

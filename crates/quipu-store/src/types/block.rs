@@ -89,8 +89,8 @@ impl<V: Packed> Block<V> {
         self.bytes.len()
     }
 
-    /// Returns the approximate size in a copy of the store, in bytes.
-    pub(crate) fn copied_size(&self) -> usize {
+    /// Returns the approximate size in a snapshot of the store, in bytes.
+    pub(crate) fn image_size(&self) -> usize {
         self.size() + COPIED * self.entries().count()
     }
 

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A position is the difference to the previous one, and its [type](Spot) says how: most often it is that of the author's next
-//! change. Such elements take one or two bytes beside their values. All numbers have one byte for each 7 bits. Copies of the
+//! change. Such elements take one or two bytes beside their values. All numbers have one byte for each 7 bits. Snapshots of the
 //! store contain chunks, so their encoding never changes.
 
 use std::borrow::Cow;

@@ -10,7 +10,7 @@ use crate::slab::Slab;
 /// The chunks of a large list or stream.
 #[derive(Clone)]
 pub(crate) struct Many<S: Spot> {
-    /// Elements only move to higher cells, so that a copy that is being made contains all of them.
+    /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
     pub(super) chunks: Slab<Vec<u8>>,
     /// The cells of the chunks, each with the number of its elements, in order.
     pub(super) order: VecDeque<(u32, usize)>,

@@ -224,7 +224,7 @@ impl Many {
 
 impl Part for Fields {
     type Change<'a> = NoChange;
-    type Copied<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
+    type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -296,7 +296,7 @@ impl Part for Fields {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Few(block) if cell == 0 => block.copied_size(),
+            Self::Few(block) if cell == 0 => block.image_size(),
             Self::Few(_) => 0,
             Self::Many(many) => {
                 many.table.at(cell).map_or(0, |(name, scalar)| COPIED + name.len() + scalar.size())
@@ -304,7 +304,7 @@ impl Part for Fields {
         }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         if let Self::Many(many) = self {
             let fields = many.table.range(cells);
             return fields.map(|(_, name, scalar)| (Bytes::new(name), Cow::Borrowed(scalar))).collect();
@@ -313,9 +313,9 @@ impl Part for Fields {
         fields.map(|(name, scalar)| (Bytes::new(name), scalar)).collect()
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         let many = self.many_mut(0);
-        for (field, scalar) in copy {
+        for (field, scalar) in snapshot {
             let mut scalar = scalar.into_owned();
             scalar.rename(name);
             many.change(field, |known| *known = scalar);

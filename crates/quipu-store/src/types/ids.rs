@@ -66,16 +66,16 @@ pub(crate) struct Ids {
     examined: (u32, u64),
 }
 
-/// Ids in a copy.
+/// Ids in a snapshot.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct CopiedIds {
-    ids: Vec<CopiedId>,
+pub(crate) struct IdsImage {
+    ids: Vec<IdImage>,
     excluded: BTreeMap<Dot, i64>,
     removed: Vec<Dot>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct CopiedId {
+struct IdImage {
     id: Digest,
     #[serde(deserialize_with = "steps")]
     steps: Steps,
@@ -207,7 +207,7 @@ impl Ids {
 
 impl Part for Ids {
     type Change<'a> = IdChange;
-    type Copied<'a> = CopiedIds;
+    type Image<'a> = IdsImage;
 
     fn new(seed: u64) -> Self {
         Self {
@@ -291,25 +291,25 @@ impl Part for Ids {
         self.table.at(cell).map_or(0, |(_, steps)| COPIED * (1 + steps.len()))
     }
 
-    fn copied(&self, cells: Range<u32>) -> CopiedIds {
+    fn copied(&self, cells: Range<u32>) -> IdsImage {
         let ids = self.table.range(cells.clone());
         let ids =
-            ids.filter_map(|(_, id, steps)| Some(CopiedId { id: id.try_into().ok()?, steps: steps.clone() }));
+            ids.filter_map(|(_, id, steps)| Some(IdImage { id: id.try_into().ok()?, steps: steps.clone() }));
         let rest = Some(self).filter(|_| cells.start == 0);
-        CopiedIds {
+        IdsImage {
             ids: ids.collect(),
             excluded: rest.map(|all| all.excluded.clone()).unwrap_or_default(),
             removed: rest.map(|all| all.removed.clone()).unwrap_or_default(),
         }
     }
 
-    fn restore(&mut self, copy: CopiedIds, name: &impl Fn(Dot) -> Dot) {
-        for CopiedId { id, mut steps } in copy.ids {
+    fn restore(&mut self, snapshot: IdsImage, name: &impl Fn(Dot) -> Dot) {
+        for IdImage { id, mut steps } in snapshot.ids {
             steps.iter_mut().for_each(|step| step.dot = name(step.dot));
             self.add(&id, &steps);
         }
-        copy.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
-        copy.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
+        snapshot.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
+        snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
     }
 
     /// Ids stay with the name of their counter.

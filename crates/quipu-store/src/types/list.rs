@@ -81,7 +81,7 @@ impl List {
 impl Part for List {
     type Change<'a> = ListChange<'a>;
     /// Chunks.
-    type Copied<'a> = Vec<&'a Bytes>;
+    type Image<'a> = Vec<&'a Bytes>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -186,12 +186,12 @@ impl Part for List {
         self.size_at(cell)
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         self.copied(cells)
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
-        self.restore(copy, name);
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        self.restore(snapshot, name);
     }
 
     fn write_to(&self, store: &mut Store, key: &[u8]) {

@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 
 use super::chunk::Spot;
 use super::{
-    AnyCopy, AnyPart, Fields, Ids, Kind, List, Members, Part, Parts, Scores, Sequence, Shares, Stream,
+    AnyPart, AnySnapshot, Fields, Ids, Kind, List, Members, Part, Parts, Scores, Sequence, Shares, Stream,
 };
 use crate::incarnations::{Author, Dot, Incarnations, Sides};
 use crate::lean;
@@ -31,12 +31,12 @@ impl Parts {
                 Kind::Hash => {
                     let [ours, theirs] =
                         [&mut self, &mut other].map(|parts| whole(parts.get_mut::<Fields>(seed)));
-                    all.restore(AnyCopy::Hash(merge_scalars(ours, theirs, sides)), &same, seed);
+                    all.restore(AnySnapshot::Hash(merge_scalars(ours, theirs, sides)), &same, seed);
                 }
                 Kind::Scores => {
                     let [ours, theirs] =
                         [&mut self, &mut other].map(|parts| whole(parts.get_mut::<Scores>(seed)));
-                    all.restore(AnyCopy::Scores(merge_scalars(ours, theirs, sides)), &same, seed);
+                    all.restore(AnySnapshot::Scores(merge_scalars(ours, theirs, sides)), &same, seed);
                 }
                 Kind::Set => {
                     *all.get_mut(seed) = merge_sets(self.get_mut(seed), other.get_mut(seed), sides, seed);
@@ -82,7 +82,7 @@ impl<S: Spot> Sequence<S> {
 }
 
 /// Returns all entries of a part.
-fn whole<T: Part>(part: &T) -> T::Copied<'_> {
+fn whole<T: Part>(part: &T) -> T::Image<'_> {
     part.copied(0..u32::try_from(part.end()).unwrap_or(u32::MAX))
 }
 

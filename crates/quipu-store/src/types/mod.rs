@@ -1,7 +1,7 @@
 //! The types of the content of a key, except strings.
 //!
 //! Each type has a file here. It holds the content of one key, and implements [`Part`]: its changes, its removal, and
-//! its form in copies. The list below makes everything else from that. A key has a part for each type that two sites
+//! its form in snapshots. The list below makes everything else from that. A key has a part for each type that two sites
 //! concurrently gave it.
 //!
 //! Strings and counters are [scalars](crate::scalar), which every key can have without further memory.
@@ -50,7 +50,7 @@ pub(crate) use stream::{
 };
 
 // The types, their content, and the names that `TYPE` replies with. Readers see the first type that has a value. Frames
-// and copies contain the place of a type in this list, so a new type goes to the end.
+// and snapshots contain the place of a type in this list, so a new type goes to the end.
 parts::types! {
     Hash(Fields) = "hash",
     Set(Members) = "set",
@@ -66,7 +66,7 @@ parts::types! {
 /// Estimated size of a key, a field or a member in memory, without its name and its value, in bytes.
 pub(crate) const ENTRY: usize = 40;
 
-/// Estimated size of the same in a copy of the store, in bytes.
+/// Estimated size of the same in a snapshot of the store, in bytes.
 pub(crate) const COPIED: usize = 16;
 
 /// Returns the estimated size of `len` entries, from the sizes of some of them.
@@ -78,15 +78,15 @@ fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
 /// The content of one type under a key.
 ///
 /// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for every order.
-/// A store that was restored from a copy can apply a change for the second time. All later changes then follow, too.
+/// A store that was restored from a snapshot can apply a change for the second time. All later changes then follow, too.
 pub(crate) trait Part {
     /// A change of the content. Frames contain it, so existing forms never change their encoding.
     type Change<'a>: Serialize + Deserialize<'a>
     where
         Self: Sized;
 
-    /// Entries in a copy of the store. Their encoding never changes, either.
-    type Copied<'a>: Serialize + Deserialize<'a>
+    /// Entries in a snapshot of the store. Their encoding never changes, either.
+    type Image<'a>: Serialize + Deserialize<'a>
     where
         Self: Sized;
 
@@ -160,7 +160,7 @@ pub(crate) trait Part {
     fn spread(&mut self, _seed: u64) {}
 
     /// Takes the form that needs the least memory, after [`Part::restore`]. Entries can get other cells, so this must not happen
-    /// while a copy is made.
+    /// while a snapshot is made.
     fn gather(&mut self) {}
 
     /// Returns true if something can be left when an author who had seen everything clears the part.
@@ -189,20 +189,20 @@ pub(crate) trait Part {
     /// Drops these leftovers.
     fn drop_leftovers(&mut self, _incarnation: Incarnation) {}
 
-    /// One more than the highest cell in use. A copy is made in pieces while the content changes, so an entry keeps its
+    /// One more than the highest cell in use. A snapshot is made in pieces while the content changes, so an entry keeps its
     /// cell as long as it exists.
     fn end(&self) -> usize;
 
-    /// Returns the approximate size of a cell in a copy, in bytes.
+    /// Returns the approximate size of a cell in a snapshot, in bytes.
     fn size_at(&self, cell: u32) -> usize;
 
-    /// Returns the entries in a range of cells, for a copy.
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_>
+    /// Returns the entries in a range of cells, for a snapshot.
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_>
     where
         Self: Sized;
 
-    /// Adds entries of a copy. `name` converts their dots into those of this store.
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot)
+    /// Adds entries of a snapshot. `name` converts their dots into those of this store.
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot)
     where
         Self: Sized;
 

@@ -118,7 +118,7 @@ impl Parts {
 /// |---|---|
 /// | `Kind` | the types that readers can see; a string comes before all others |
 /// | `AnyPart` | the content of any type; it has the methods of [`Part`] |
-/// | `AnyChange`, `AnyCopy` | the change of any type, and its entries in a copy; their encoding begins with the type |
+/// | `AnyChange`, `AnySnapshot` | the change of any type, and its entries in a snapshot; their encoding begins with the type |
 macro_rules! types {
     ($($(#[$only:meta])* $kind:ident($content:ty) = $name:literal,)*) => {
         /// The type that readers see.
@@ -140,10 +140,10 @@ macro_rules! types {
             $($(#[$only])* $kind(#[serde(borrow)] <$content as Part>::Change<'a>),)*
         }
 
-        /// Entries of one type in a copy of the store.
+        /// Entries of one type in a snapshot of the store.
         #[derive(serde::Serialize, serde::Deserialize)]
-        pub(crate) enum AnyCopy<'a> {
-            $($(#[$only])* $kind(#[serde(borrow)] <$content as Part>::Copied<'a>),)*
+        pub(crate) enum AnySnapshot<'a> {
+            $($(#[$only])* $kind(#[serde(borrow)] <$content as Part>::Image<'a>),)*
         }
 
         impl AnyChange<'_> {
@@ -184,10 +184,10 @@ macro_rules! types {
                 }
             }
 
-            /// Returns the entries in a range of cells, for a copy.
-            pub(crate) fn copied(&self, cells: std::ops::Range<u32>) -> AnyCopy<'_> {
+            /// Returns the entries in a range of cells, for a snapshot.
+            pub(crate) fn copied(&self, cells: std::ops::Range<u32>) -> AnySnapshot<'_> {
                 match self {
-                    $($(#[$only])* Self::$kind(part) => AnyCopy::$kind(part.copied(cells)),)*
+                    $($(#[$only])* Self::$kind(part) => AnySnapshot::$kind(part.copied(cells)),)*
                 }
             }
         }
@@ -234,13 +234,13 @@ macro_rules! types {
                 }
             }
 
-            /// Adds entries of a copy to the part of their type.
-            pub(crate) fn restore(&mut self, copy: AnyCopy<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
-                match copy {
-                    $($(#[$only])* AnyCopy::$kind(copy) => {
+            /// Adds entries of a snapshot to the part of their type.
+            pub(crate) fn restore(&mut self, snapshot: AnySnapshot<'_>, name: &impl Fn(Dot) -> Dot, seed: u64) {
+                match snapshot {
+                    $($(#[$only])* AnySnapshot::$kind(snapshot) => {
                         let part = self.get_mut::<$content>(seed);
                         part.spread(seed);
-                        part.restore(copy, name);
+                        part.restore(snapshot, name);
                         part.gather();
                     })*
                 }

@@ -344,7 +344,7 @@ impl Scores {
 
 impl Part for Scores {
     type Change<'a> = ScoreChange<'a>;
-    type Copied<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
+    type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -442,13 +442,13 @@ impl Part for Scores {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Few(block) if cell == 0 => block.copied_size(),
+            Self::Few(block) if cell == 0 => block.image_size(),
             Self::Few(_) => 0,
             Self::Many(many) => many.size_at(cell),
         }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         match self {
             Self::Few(_) => {
                 let members = self.iter().filter(|_| cells.contains(&0));
@@ -460,9 +460,9 @@ impl Part for Scores {
         }
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         let many = self.many_mut(0);
-        for (member, scalar) in copy {
+        for (member, scalar) in snapshot {
             let mut scalar = scalar.into_owned();
             scalar.rename(name);
             many.change(member, |known| *known = scalar);

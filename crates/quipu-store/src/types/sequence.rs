@@ -353,7 +353,7 @@ impl<S: Spot> Sequence<S> {
         }
     }
 
-    /// Returns the approximate size of a cell in a copy, in bytes.
+    /// Returns the approximate size of a cell in a snapshot, in bytes.
     pub(crate) fn size_at(&self, cell: u32) -> usize {
         self.cell(cell).map_or(0, |chunk| COPIED + chunk.len())
     }
@@ -364,9 +364,9 @@ impl<S: Spot> Sequence<S> {
         (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
     }
 
-    /// Adds chunks of a copy. `name` converts their dots into those of this store.
-    pub(crate) fn restore(&mut self, copy: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
-        for chunk in copy {
+    /// Adds chunks of a snapshot. `name` converts their dots into those of this store.
+    pub(crate) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+        for chunk in snapshot {
             self.add(&Self::renamed(chunk, name));
         }
     }

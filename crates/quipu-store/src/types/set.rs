@@ -39,7 +39,7 @@ pub(crate) struct Many {
     more: BTreeSet<(u32, Dot)>,
 }
 
-/// A member in a copy, with its additions.
+/// A member in a snapshot, with its additions.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Member<'a> {
     #[serde(borrow)]
@@ -314,7 +314,7 @@ impl Many {
 
 impl Part for Members {
     type Change<'a> = NoChange;
-    type Copied<'a> = Vec<Member<'a>>;
+    type Image<'a> = Vec<Member<'a>>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -375,13 +375,13 @@ impl Part for Members {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Few(block) if cell == 0 => block.copied_size(),
+            Self::Few(block) if cell == 0 => block.image_size(),
             Self::Few(_) => 0,
             Self::Many(many) => many.table.at(cell).map_or(0, |(name, _)| COPIED + name.len()),
         }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         let member = |(name, additions)| Member { name: Bytes::new(name), additions };
         match self {
             Self::Few(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
@@ -389,9 +389,9 @@ impl Part for Members {
         }
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         let many = self.many_mut(0);
-        for member in copy {
+        for member in snapshot {
             let mut additions = member.additions.into_iter().map(name);
             if let Some(first) = additions.next() {
                 let cell = many.table.find_or_insert(member.name, || first.to_bytes());

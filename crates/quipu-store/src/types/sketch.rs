@@ -21,7 +21,7 @@ use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 /// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Sketch = HyperLogLog<14>;
 
-/// Size of a share in a copy, in bytes.
+/// Size of a share in a snapshot, in bytes.
 const SHARE: usize = 12_288;
 
 /// Bits of a hash after those that select the register.
@@ -112,7 +112,7 @@ impl Store {
 
 impl Part for Shares {
     type Change<'a> = NoChange;
-    type Copied<'a> = Cow<'a, [Share]>;
+    type Image<'a> = Cow<'a, [Share]>;
 
     fn new(_: u64) -> Self {
         Self(Vec::new())
@@ -182,13 +182,13 @@ impl Part for Shares {
         if cell == 0 { SHARE * self.0.len() } else { 0 }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         Cow::Borrowed(if cells.contains(&0) { &self.0 } else { &[] })
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         let renamed = |share: Share| Share { last: name(share.last), ..share };
-        self.0.extend(copy.into_owned().into_iter().map(renamed));
+        self.0.extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
     fn write_to(&self, store: &mut Store, key: &[u8]) {

@@ -31,7 +31,7 @@ use crate::remains::LARGE;
 use crate::steps::write;
 use crate::{Store, lean};
 use authors::Authors;
-use copied::CopiedStream;
+use copied::StreamImage;
 use groups::Groups;
 pub(crate) use groups::{Group, GroupChange, Progress};
 use names::Names;
@@ -285,7 +285,7 @@ impl Stream {
 
 impl Part for Stream {
     type Change<'a> = StreamChange<'a>;
-    type Copied<'a> = CopiedStream<'a>;
+    type Image<'a> = StreamImage<'a>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -421,12 +421,12 @@ impl Part for Stream {
         self.entries.size_at(cell) + self.late.size_at(cell) + pending
     }
 
-    fn copied(&self, cells: Range<u32>) -> CopiedStream<'_> {
-        CopiedStream::of(self, cells)
+    fn copied(&self, cells: Range<u32>) -> StreamImage<'_> {
+        StreamImage::of(self, cells)
     }
 
-    fn restore(&mut self, copy: CopiedStream<'_>, name: &impl Fn(Dot) -> Dot) {
-        copy.add_to(self, name);
+    fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
+        snapshot.add_to(self, name);
     }
 
     fn write_to(&self, store: &mut Store, key: &[u8]) {

@@ -40,7 +40,7 @@ impl Notes {
 
 impl Part for Notes {
     type Change<'a> = NoteChange<'a>;
-    type Copied<'a> = Vec<(Dot, &'a Bytes)>;
+    type Image<'a> = Vec<(Dot, &'a Bytes)>;
 
     fn new(_: u64) -> Self {
         Self(Slab::default())
@@ -96,13 +96,13 @@ impl Part for Notes {
         self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| COPIED + note.len())
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Copied<'_> {
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         let notes = cells.map_while(|cell| self.0.get(cell)).flatten();
         notes.map(|(dot, note)| (*dot, Bytes::new(note))).collect()
     }
 
-    fn restore(&mut self, copy: Self::Copied<'_>, name: &impl Fn(Dot) -> Dot) {
-        for (dot, note) in copy {
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        for (dot, note) in snapshot {
             self.add(name(dot), note);
         }
     }
@@ -184,7 +184,7 @@ fn commands_for_all_types_know_a_new_one() {
 }
 
 #[test]
-fn copies_contain_a_new_type_in_pieces() {
+fn snapshots_contain_a_new_type_in_pieces() {
     let mut store = store("paris", 1);
     for number in 0..200 {
         say(&mut store, &format!("HSET h f{number} v"));
@@ -193,14 +193,15 @@ fn copies_contain_a_new_type_in_pieces() {
         say(&mut store, &format!("INCR n{number}"));
     }
     _ = store.take_frames().count();
-    let mut copy = Store::restore(ReplicaId::new(NodeName::new("tokyo"), 1), 3, &store.copy_head()).unwrap();
+    let mut snapshot =
+        Store::restore(ReplicaId::new(NodeName::new("tokyo"), 1), 3, &store.snapshot_head()).unwrap();
     let (mut next, mut pieces) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
-        let (piece, after) = store.copy_piece(from, 1000);
-        copy.add_piece(&piece).unwrap();
-        assert!(copy.add_piece(&piece[..piece.len() - 1]).is_err());
+        let (piece, after) = store.snapshot_piece(from, 1000);
+        snapshot.add_piece(&piece).unwrap();
+        assert!(snapshot.add_piece(&piece[..piece.len() - 1]).is_err());
         (next, pieces) = (after, pieces + 1);
     }
     assert!(pieces > 10);
-    assert_eq!(copy.dump(), store.dump());
+    assert_eq!(snapshot.dump(), store.dump());
 }

@@ -316,7 +316,7 @@ fn nothing_is_left_of_what_was_removed_everywhere() {
     assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0]);
 }
 
-/// Returns the time to merge, copy, extend and remove a set to which one or both sites added all members while apart.
+/// Returns the time to merge, snapshot, extend and remove a set to which one or both sites added all members while apart.
 #[expect(clippy::disallowed_methods, reason = "a measurement reads the clock")]
 fn time_of_a_set(both: bool) -> Duration {
     let mut sites = Sites::new();
@@ -325,7 +325,7 @@ fn time_of_a_set(both: bool) -> Duration {
     sites.call(1, &format!("SADD {} {members}", if both { "s" } else { "other" }));
     let start = Instant::now();
     sites.heal();
-    let (piece, next) = sites.stores[0].copy_piece(Cursor::default(), usize::MAX);
+    let (piece, next) = sites.stores[0].snapshot_piece(Cursor::default(), usize::MAX);
     assert!(piece.len() > 5_000 && next.is_none());
     sites.call(0, &format!("SADD s {members}"));
     sites.call(1, "DEL s");

@@ -1,7 +1,7 @@
 //! The cost of every command with small and with large data, at the site that runs it and at one that applies its changes.
 //!
 //! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on the load of
-//! the machine, and include every loop, copy and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
+//! the machine, and include every loop, snapshot and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

@@ -45,9 +45,10 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     call(&mut tokyo, &["FLUSHALL"]);
     exchange(&mut paris, &mut tokyo);
     assert_eq!(call(&mut paris, &["FCALL", "f", "0"]), bulk("two"));
-    let mut copy = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &paris.copy_head()).unwrap();
-    copy.add_piece(&paris.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
-    assert_eq!((call(&mut copy, &["FCALL", "f", "0"]), copy.len()), (bulk("two"), 0));
+    let mut snapshot =
+        Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &paris.snapshot_head()).unwrap();
+    snapshot.add_piece(&paris.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+    assert_eq!((call(&mut snapshot, &["FCALL", "f", "0"]), snapshot.len()), (bulk("two"), 0));
     call(&mut paris, &["FUNCTION", "FLUSH"]);
     exchange(&mut paris, &mut tokyo);
     assert_eq!(tokyo.functions(), (0, 0));

@@ -80,7 +80,7 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
 }
 
 #[test]
-fn sort_refuses_to_store_many_copies_of_one_key() {
+fn sort_refuses_to_store_many_snapshots_of_one_key() {
     let mut store = store();
     say(&mut store, "SETRANGE k1 1000000 x");
     say(&mut store, &format!("RPUSH l {}", "1 ".repeat(1000)));

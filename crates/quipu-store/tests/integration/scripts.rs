@@ -292,7 +292,7 @@ fn a_read_only_script_cannot_publish() {
 }
 
 #[test]
-fn plain_copies_fit_the_budget_of_a_script_that_cannot_pause() {
+fn plain_snapshots_fit_the_budget_of_a_script_that_cannot_pause() {
     for text in [
         "local s = '' for i = 1, 20000 do s = s .. '0123456789' end return #s / 10",
         "local t, n = {}, 0 for i = 1, 20000 do t[i] = i end while table.remove(t, 1) do n = n + 1 end return n",

@@ -6,7 +6,7 @@ use quipu_store::Reply;
 
 use super::site;
 use crate::journal::{Ask, Posted, Told};
-use crate::{CopyStep, Effect, Input, MemoryLog, Now, Site};
+use crate::{Effect, Input, MemoryLog, Now, Site, SnapshotStep};
 
 #[derive(Default)]
 struct World {
@@ -73,8 +73,10 @@ impl World {
             match effect {
                 Effect::Journal(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),
                 Effect::Journal(ask) => self.nodes[at].asks.push_back(ask),
-                Effect::Copy(CopyStep::Part(_)) => self.step(at, Input::CopyRoom),
-                Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
+                Effect::Snapshot(SnapshotStep::Part(_)) => self.step(at, Input::SnapshotRoom),
+                Effect::Snapshot(SnapshotStep::End(position)) => {
+                    self.step(at, Input::SnapshotState(position, Some(1)))
+                }
                 Effect::Tell(_, text) => self.nodes[at].told = text.into_owned(),
                 _ => {}
             }
@@ -128,9 +130,9 @@ impl World {
             }
             Ask::Save(step) => {
                 match step {
-                    CopyStep::Begin => node.parts.clear(),
-                    CopyStep::Part(part) => node.parts.push_back(part),
-                    CopyStep::End(_) => self.snapshot = Some(node.parts.drain(..).collect()),
+                    SnapshotStep::Begin => node.parts.clear(),
+                    SnapshotStep::Part(part) => node.parts.push_back(part),
+                    SnapshotStep::End(_) => self.snapshot = Some(node.parts.drain(..).collect()),
                 }
                 Told::Saved
             }

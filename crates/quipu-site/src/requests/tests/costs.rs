@@ -83,7 +83,7 @@ fn requests_that_no_home_has_seen_leave_nothing_behind() {
             pair.forward(task("LPOP none"));
         }
         pair.sites[PARIS].store.limit_recent(0);
-        pair.sites[PARIS].store.copy_head().len()
+        pair.sites[PARIS].store.snapshot_head().len()
     };
     let (before, after) = (size_after(10), size_after(200));
     assert!(after < before + 20, "{before} {after}");

@@ -6,7 +6,7 @@ use quipu_crdt::ReplicaId;
 use quipu_store::{FORMAT, RESERVED, Replies, Reply, Store, play};
 use serde_bytes::ByteBuf;
 
-use crate::copies::tests::site;
+use crate::snapshots::tests::site;
 use crate::{Effect, Input, MemoryLog, Now, Opened, Outcome, Settings, Site, Task, Waiting};
 
 pub(super) const PARIS: usize = 0;
@@ -31,7 +31,7 @@ impl Pair {
         let mut sites = ["paris", "tokyo"].map(|name| {
             let store = Store::new(ReplicaId::new(name.into(), 1), 7);
             let settings = Settings { format, ..site(name).settings };
-            Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, 7)
+            Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
         });
         let hellos = [TOKYO, PARIS].map(|at| sites[at].hello(0, Vec::new()));
         for (site, hello) in sites.iter_mut().zip(&hellos) {

@@ -87,8 +87,8 @@ fn send(from: &mut Store, to: &mut Store) {
 fn from_snapshot(store: &mut Store) -> Store {
     store.take_frames().for_each(drop);
     let me = ReplicaId::new(store.id().node, store.id().incarnation + 100);
-    let mut next = Store::restore(me, 7, &store.copy_head()).unwrap();
-    next.add_piece(&store.copy_piece(crate::Cursor::default(), usize::MAX).0).unwrap();
+    let mut next = Store::restore(me, 7, &store.snapshot_head()).unwrap();
+    next.add_piece(&store.snapshot_piece(crate::Cursor::default(), usize::MAX).0).unwrap();
     next
 }
 

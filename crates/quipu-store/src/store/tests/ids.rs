@@ -91,7 +91,7 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
 }
 
 #[test]
-fn copies_have_the_ids_and_the_steps_that_do_not_count() {
+fn snapshots_have_the_ids_and_the_steps_that_do_not_count() {
     let mut sites = [store("a", 1), store("b", 2)];
     for id in 0..200 {
         for site in &mut sites {
@@ -99,15 +99,15 @@ fn copies_have_the_ids_and_the_steps_that_do_not_count() {
         }
     }
     heal(&mut sites);
-    let head = sites[0].copy_head();
-    let mut copy = Store::restore(ReplicaId::new(NodeName::new("c"), 3), 7, &head).unwrap();
+    let head = sites[0].snapshot_head();
+    let mut snapshot = Store::restore(ReplicaId::new(NodeName::new("c"), 3), 7, &head).unwrap();
     let (mut next, mut pieces) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
-        let (piece, after) = sites[0].copy_piece(from, 1000);
-        copy.add_piece(&piece).unwrap();
+        let (piece, after) = sites[0].snapshot_piece(from, 1000);
+        snapshot.add_piece(&piece).unwrap();
         (next, pieces) = (after, pieces + 1);
     }
     assert!(pieces > 5);
-    assert_eq!(copy.dump(), sites[0].dump());
-    assert_eq!(say(&mut copy, "QUIPU.INCRBY k 1 ID 150"), Reply::Integer(200));
+    assert_eq!(snapshot.dump(), sites[0].dump());
+    assert_eq!(say(&mut snapshot, "QUIPU.INCRBY k 1 ID 150"), Reply::Integer(200));
 }

@@ -4,9 +4,10 @@ use super::*;
 
 /// Returns a store with the content of another one, and an incarnation of its own.
 fn copy_of(store: &Store) -> Store {
-    let mut copy = Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.copy_head()).unwrap();
-    copy.add_piece(&store.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
-    copy
+    let mut snapshot =
+        Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.snapshot_head()).unwrap();
+    snapshot.add_piece(&store.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+    snapshot
 }
 
 /// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.

@@ -1,4 +1,4 @@
-//! The keys that clients have read and keep a copy of, for `CLIENT TRACKING`.
+//! The keys that clients have read and keep a snapshot of, for `CLIENT TRACKING`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Streams and their groups in a copy of the store. These encodings never change.
+//! Streams and their groups in a snapshot of the store. These encodings never change.
 
 use std::ops::Range;
 
@@ -10,9 +10,9 @@ use crate::incarnations::Dot;
 use crate::types::Sequence;
 use crate::types::id::{Arrival, Id};
 
-/// A part of a stream in a copy of the store.
+/// A part of a stream in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct CopiedStream<'a> {
+pub(crate) struct StreamImage<'a> {
     #[serde(borrow)]
     entries: Vec<&'a Bytes>,
     #[serde(borrow)]
@@ -20,7 +20,7 @@ pub(crate) struct CopiedStream<'a> {
     #[serde(borrow)]
     names: Vec<&'a Bytes>,
     #[serde(borrow)]
-    groups: Vec<CopiedGroup<'a>>,
+    groups: Vec<GroupImage<'a>>,
     /// Everything else, with the first cells.
     head: Option<Head>,
 }
@@ -34,12 +34,12 @@ struct Head {
     removed: Id,
 }
 
-impl<'a> CopiedStream<'a> {
+impl<'a> StreamImage<'a> {
     /// Returns the part of a stream in a range of cells.
     pub(super) fn of(stream: &'a Stream, cells: Range<u32>) -> Self {
         let Stream { top, arrived, added, removed, .. } = *stream;
         let head = Head { top, arrived, lasts: stream.lasts.to_vec(), added, removed };
-        let groups = stream.groups.all().map(|group| CopiedGroup {
+        let groups = stream.groups.all().map(|group| GroupImage {
             name: Bytes::new(&group.name),
             birth: group.birth,
             pending: group.pending.stored().copied(cells.clone()),
@@ -63,11 +63,11 @@ impl<'a> CopiedStream<'a> {
             stream.entries.add(&entries);
         }
         stream.late.restore(self.late, name);
-        for CopiedGroup { name: group, birth, pending, head } in self.groups {
+        for GroupImage { name: group, birth, pending, head } in self.groups {
             if let Some(head) = head {
                 stream.groups.put(head.into_group(group, birth, name));
             }
-            // All changes of a newer group come after the copy.
+            // All changes of a newer group come after the snapshot.
             stream.groups.change(group, birth, |group| group.pending.restore(pending, name));
         }
         if let Some(head) = self.head {
@@ -78,9 +78,9 @@ impl<'a> CopiedStream<'a> {
     }
 }
 
-/// A part of a group in a copy of the store.
+/// A part of a group in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
-struct CopiedGroup<'a> {
+struct GroupImage<'a> {
     name: &'a Bytes,
     birth: u64,
     #[serde(borrow)]

@@ -42,7 +42,7 @@ impl Names {
         self.0.iter().map(|names| Bytes::new(names)).collect()
     }
 
-    /// Takes the names in a copy over. Later pieces of a copy can have further ones.
+    /// Takes the names in a snapshot over. Later pieces of a snapshot can have further ones.
     pub(super) fn restore(&mut self, copied: &[&Bytes]) {
         let known = self.0.len();
         self.0.extend(copied.iter().skip(known).map(|names| Box::from(&names[..])));

@@ -119,9 +119,9 @@ impl PendingList {
         }
     }
 
-    /// Adds chunks of a copy. `name` converts their dots into those of this store.
-    pub(super) fn restore(&mut self, copy: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
-        for chunk in copy {
+    /// Adds chunks of a snapshot. `name` converts their dots into those of this store.
+    pub(super) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+        for chunk in snapshot {
             let new = Sequence::<Added>::renamed(chunk, name);
             let ids = || new.iter().map(Element::position);
             if let Some((first, last)) = ids().min().zip(ids().max()) {

@@ -75,14 +75,14 @@ impl Cluster {
     fn copied(&self, site: usize, limit: usize) -> Store {
         let source = &self.stores[site];
         let me = ReplicaId::new(NodeName::new("copy"), 1);
-        let mut copy = Store::restore(me, 3, &source.copy_head()).unwrap();
+        let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
-            let (piece, after) = source.copy_piece(from, limit);
-            copy.add_piece(&piece).unwrap();
+            let (piece, after) = source.snapshot_piece(from, limit);
+            snapshot.add_piece(&piece).unwrap();
             next = after;
         }
-        copy
+        snapshot
     }
 }
 
@@ -191,8 +191,8 @@ fn blocks_do_what_tables_do() {
         }
         assert!(both[1].stores.iter().all(|store| store.keys.blocks() == [0; 3]));
         for cluster in &both {
-            let copy = cluster.copied(0, rng.usize(1..3000));
-            assert_eq!(copy.dump(), cluster.stores[0].dump(), "seed {seed}\n{}", story.join("\n"));
+            let snapshot = cluster.copied(0, rng.usize(1..3000));
+            assert_eq!(snapshot.dump(), cluster.stores[0].dump(), "seed {seed}\n{}", story.join("\n"));
         }
     }
     assert!(blocks.iter().all(|blocks| *blocks > 100), "{blocks:?}");

@@ -160,15 +160,15 @@ fn a_list_does_what_a_vec_does() {
         let all = array(&pair.list);
         pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &all);
         pair.store.take_frames().for_each(drop);
-        let mut copy = Store::restore(other.id(), 7, &pair.store.copy_head()).unwrap();
+        let mut snapshot = Store::restore(other.id(), 7, &pair.store.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
-            let (piece, after) = pair.store.copy_piece(from, 1000);
-            copy.add_piece(&piece).unwrap();
+            let (piece, after) = pair.store.snapshot_piece(from, 1000);
+            snapshot.add_piece(&piece).unwrap();
             next = after;
         }
-        assert_eq!(copy.dump(), pair.store.dump(), "seed {seed}");
-        call(&mut copy, &[b"DEL", b"l"]);
-        assert_eq!(copy.remembered(), 0);
+        assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");
+        call(&mut snapshot, &[b"DEL", b"l"]);
+        assert_eq!(snapshot.remembered(), 0);
     }
 }

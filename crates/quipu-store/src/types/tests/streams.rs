@@ -48,8 +48,8 @@ struct Site {
     /// The frames of each site that this one has.
     received: [usize; 3],
     reader: Reader,
-    /// A copy that is being made, the position in the log of its beginning, and the position of its next piece.
-    copy: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
+    /// A snapshot that is being made, the position in the log of its beginning, and the position of its next piece.
+    snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     incarnations: u64,
 }
 
@@ -72,7 +72,7 @@ impl Cluster {
             log: Vec::new(),
             received: [0; 3],
             reader: Reader { last: "0".into(), read: Vec::new() },
-            copy: None,
+            snapshot: None,
             incarnations: 1,
         };
         let made = [const { Vec::new() }; 3];
@@ -157,29 +157,29 @@ impl Cluster {
         true
     }
 
-    /// Makes the next piece of a copy.
-    fn copy(&mut self, at: usize) {
+    /// Makes the next piece of a snapshot.
+    fn snapshot(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
-        let (copy, _, next) = site
-            .copy
-            .get_or_insert_with(|| (vec![site.store.copy_head()], site.log.len(), Some(Cursor::default())));
+        let (snapshot, _, next) = site.snapshot.get_or_insert_with(|| {
+            (vec![site.store.snapshot_head()], site.log.len(), Some(Cursor::default()))
+        });
         if let Some(from) = *next {
-            let (piece, after) = site.store.copy_piece(from, 1);
-            copy.push(piece);
+            let (piece, after) = site.store.snapshot_piece(from, 1);
+            snapshot.push(piece);
             *next = after;
         }
     }
 
-    /// Starts a site again, from its complete copy and the log after its head.
+    /// Starts a site again, from its complete snapshot and the log after its head.
     fn restart(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
-        let Some((copy, begin, None)) = site.copy.take() else { return };
+        let Some((snapshot, begin, None)) = site.snapshot.take() else { return };
         site.incarnations += 1;
         let me = ReplicaId::new(site.store.id().node, site.incarnations);
-        let mut new = Store::restore(me, 7, &copy[0]).unwrap();
-        copy[1..].iter().for_each(|piece| new.add_piece(piece).unwrap());
+        let mut new = Store::restore(me, 7, &snapshot[0]).unwrap();
+        snapshot[1..].iter().for_each(|piece| new.add_piece(piece).unwrap());
         for frame in &site.log[begin..] {
             assert_eq!(new.receive(frame), Ok(Receipt::Applied));
         }
@@ -210,7 +210,7 @@ impl Cluster {
                 let site = &mut self.sites[at];
                 site.reader.read(&mut site.store, count);
             }
-            9 | 10 => self.copy(at),
+            9 | 10 => self.snapshot(at),
             _ => self.restart(at),
         }
     }
@@ -244,7 +244,7 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
 }
 
 #[test]
-fn damaged_copies_do_no_harm() {
+fn damaged_snapshots_do_no_harm() {
     let mut store = store("paris", 1);
     for number in 0..200 {
         store.set_time(1_000_000 + number);
@@ -255,7 +255,7 @@ fn damaged_copies_do_no_harm() {
         say(&mut store, "XREADGROUP GROUP g c COUNT 1 STREAMS x >");
     }
     store.take_frames().for_each(drop);
-    let (head, (piece, _)) = (store.copy_head(), store.copy_piece(Cursor::default(), 1 << 20));
+    let (head, (piece, _)) = (store.snapshot_head(), store.snapshot_piece(Cursor::default(), 1 << 20));
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
         let mut damaged = piece.clone();
@@ -263,8 +263,8 @@ fn damaged_copies_do_no_harm() {
             let at = rng.usize(..damaged.len());
             damaged[at] = rng.u8(..);
         }
-        let mut copy = Store::restore(store.id(), 7, &head).unwrap();
-        if copy.add_piece(&damaged).is_ok() {
+        let mut snapshot = Store::restore(store.id(), 7, &head).unwrap();
+        if snapshot.add_piece(&damaged).is_ok() {
             for line in [
                 "XRANGE x - +",
                 "XREAD STREAMS x 0",
@@ -275,7 +275,7 @@ fn damaged_copies_do_no_harm() {
                 "COPY x y",
                 "DEL x",
             ] {
-                say(&mut copy, line);
+                say(&mut snapshot, line);
             }
         }
     }

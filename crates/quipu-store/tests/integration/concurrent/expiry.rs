@@ -160,7 +160,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
 }
 
 #[test]
-fn a_copy_has_the_hidden_values_and_the_times() {
+fn a_snapshot_has_the_hidden_values_and_the_times() {
     let mut sites = Sites::of(FORMAT);
     for line in ["SADD k x", "INCRBY k2 7", "EXPIRE k 5", "EXPIRE k2 5"] {
         sites.call(0, line);
@@ -171,15 +171,15 @@ fn a_copy_has_the_hidden_values_and_the_times() {
     sites.call(0, "INCR k2");
     let frames: Vec<_> = sites.stores[0].take_frames().collect();
     let me = ReplicaId::new(NodeName::new("a"), 2);
-    let mut copy = Store::restore(me, 3, &sites.stores[0].copy_head()).unwrap();
+    let mut snapshot = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
     while let Some(from) = next {
-        let (piece, after) = sites.stores[0].copy_piece(from, 1);
-        copy.add_piece(&piece).unwrap();
+        let (piece, after) = sites.stores[0].snapshot_piece(from, 1);
+        snapshot.add_piece(&piece).unwrap();
         next = after;
     }
     sites.on_the_way[1].extend(frames.into_iter().map(|frame| frame.bytes));
-    sites.stores[0] = copy;
+    sites.stores[0] = snapshot;
     sites.call(0, "SADD k newer");
     assert_eq!(show(&sites.call(0, "SMEMBERS k")), "{new newer}");
     // The other site's change brings the old values back.
@@ -191,8 +191,8 @@ fn a_copy_has_the_hidden_values_and_the_times() {
 }
 
 /// Copies a key in which the other site's old values come after newer ones. After `before` pieces, an expiry of that site sets them
-/// aside, and after the copy it is prolonged. Returns the source and its copy, unless the copy has fewer pieces.
-fn copy_while_values_move(add: &str, before: usize) -> Option<Sites> {
+/// aside, and after the snapshot it is prolonged. Returns the source and its snapshot, unless the snapshot has fewer pieces.
+fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_time(BEGIN + 10_000);
     for number in 0..200 {
@@ -208,28 +208,28 @@ fn copy_while_values_move(add: &str, before: usize) -> Option<Sites> {
     };
     let (source, me) = (&mut sites.stores[0], ReplicaId::new(NodeName::new("c"), 1));
     receive(source, &old);
-    let mut copy = Store::restore(me, 3, &source.copy_head()).expect("the head is whole");
+    let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).expect("the head is whole");
     let (mut next, mut pieces) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
         if pieces == before {
             receive(source, &expire);
         }
-        let (piece, after) = source.copy_piece(from, 5000);
-        assert_eq!(copy.add_piece(&piece), Ok(()));
+        let (piece, after) = source.snapshot_piece(from, 5000);
+        assert_eq!(snapshot.add_piece(&piece), Ok(()));
         (next, pieces) = (after, pieces + 1);
     }
     if pieces <= before {
         return None;
     }
     receive(source, &persist);
-    receive(&mut copy, &expire);
-    receive(&mut copy, &persist);
-    sites.stores[1] = copy;
+    receive(&mut snapshot, &expire);
+    receive(&mut snapshot, &persist);
+    sites.stores[1] = snapshot;
     Some(sites)
 }
 
 #[test]
-fn a_copy_misses_nothing_if_values_are_set_aside_between_its_pieces() {
+fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_pieces() {
     for (add, count) in [
         ("SADD k #", "SCARD k"),
         ("HSET k # v", "HLEN k"),
@@ -238,7 +238,7 @@ fn a_copy_misses_nothing_if_values_are_set_aside_between_its_pieces() {
         ("XADD k * field #", "XLEN k"),
     ] {
         let mut runs = 0;
-        while let Some(mut sites) = copy_while_values_move(add, runs) {
+        while let Some(mut sites) = snapshot_while_values_move(add, runs) {
             let counts = [0, 1].map(|site| show(&sites.call(site, count)));
             assert_eq!(counts, ["200", "200"], "{add}, after {runs} pieces");
             runs += 1;

@@ -220,8 +220,8 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     sites.call(0, "PEXPIRE k 5000");
     sites.heal();
     let (id, source) = (ReplicaId::new(NodeName::new("c"), 1), &sites.stores[0]);
-    let mut absent = Store::restore(id, 7, &source.copy_head()).unwrap();
-    absent.add_piece(&source.copy_piece(Cursor::default(), 1000).0).unwrap();
+    let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
+    absent.add_piece(&source.snapshot_piece(Cursor::default(), 1000).0).unwrap();
     absent.execute(&[b"PERSIST", b"k"], &mut Replies::default());
     sites.stores[1].set_time(BEGIN + 2000);
     sites.call(1, "QUIPU.STOCK TAKE k 5");

@@ -1,8 +1,8 @@
 use quipu_store::{Replies, Reply};
 
 use super::*;
-use crate::copies::tests::site;
-use crate::{CopyStep, Input, MemoryLog};
+use crate::snapshots::tests::site;
+use crate::{Input, MemoryLog, SnapshotStep};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
 
@@ -35,7 +35,9 @@ impl Cluster {
                     assert!(!reason.is_for_both, "{}", reason.text);
                     self.unlink(at, index(name));
                 }
-                Effect::Copy(CopyStep::End(position)) => self.step(at, Input::Copied(position, Some(1))),
+                Effect::Snapshot(SnapshotStep::End(position)) => {
+                    self.step(at, Input::SnapshotSaved(position, Some(1)))
+                }
                 Effect::Tell(_, text) => self.merges += usize::from(text.ends_with("merging")),
                 _ => {}
             }
@@ -58,7 +60,7 @@ impl Cluster {
                 increments += 1;
             }
             self.step(at, Input::Tick);
-            (0..10).for_each(|_| self.step(at, Input::CopyRoom));
+            (0..10).for_each(|_| self.step(at, Input::SnapshotRoom));
             for other in (0..count).filter(|other| *other != at) {
                 if !are_linked(at, other) {
                     self.unlink(at, other);

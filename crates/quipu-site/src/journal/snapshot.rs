@@ -1,4 +1,4 @@
-//! Copies of the content beside the journal. A new site reads the newest one, and then the messages after it.
+//! Snapshots of the content beside the journal. A new site reads the newest one, and then the messages after it.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Cursor, Store};
@@ -9,24 +9,24 @@ use super::{Ask, Incoming, Journal, SYNCED_AFTER, Stage};
 use crate::Site;
 use crate::log::Log;
 use crate::message::Message;
-use crate::site::{CopyStep, Effect, Now};
+use crate::site::{Effect, Now, SnapshotStep};
 
-/// The newest copy.
-pub(super) struct Copied {
-    /// The position up to which the copy covers the journal.
+/// The newest snapshot.
+pub(super) struct SnapshotState {
+    /// The position up to which the snapshot covers the journal.
     pub(super) position: u64,
-    /// The version that the copy had when it began.
+    /// The version that the snapshot had when it began.
     pub(super) version: VersionVector,
-    /// True if this site has made the copy, and the next message must announce it.
+    /// True if this site has made the snapshot, and the next message must announce it.
     pub(super) is_news: bool,
 }
 
-/// A copy that this site writes.
+/// A snapshot that this site writes.
 pub(super) struct Saving {
     position: u64,
     sum: Option<u32>,
     version: VersionVector,
-    /// The incarnation of the store, and how often it had been flushed. If one changes, the copy begins again.
+    /// The incarnation of the store, and how often it had been flushed. If one changes, the snapshot begins again.
     incarnation: ReplicaId,
     flushes: u64,
     /// The next step.
@@ -45,7 +45,7 @@ enum Step {
     Ends,
 }
 
-/// The first part of a copy.
+/// The first part of a snapshot.
 #[derive(Serialize, Deserialize)]
 struct Title<'a> {
     cluster: u64,
@@ -61,40 +61,40 @@ const DAMAGED: &str = "a damaged snapshot";
 const LACKS: &str = "this site and the shared log's snapshot each lack changes of the other: \
     start the site with an empty data directory";
 
-/// Time for which a site may lack changes of the newest copy before it reads that, in milliseconds. They can be in a message that
+/// Time for which a site may lack changes of the newest snapshot before it reads that, in milliseconds. They can be in a message that
 /// comes later.
 const GAP: u64 = 2000;
 
-impl Copied {
-    /// Returns the position and the encoded version, if the copy is not announced yet.
+impl SnapshotState {
+    /// Returns the position and the encoded version, if the snapshot is not announced yet.
     pub(super) fn to_announce(&self) -> Option<(u64, Vec<u8>)> {
         self.is_news.then(|| (self.position, wire::encode(&self.version)))
     }
 }
 
 impl Journal {
-    /// Notes a complete copy.
-    pub(super) fn note_copy(&mut self, position: u64, version: VersionVector, is_news: bool, now: Now) {
+    /// Notes a complete snapshot.
+    pub(super) fn note_snapshot(&mut self, position: u64, version: VersionVector, is_news: bool, now: Now) {
         self.saw(&version, now);
         self.covered.get_or_insert((position, now.steady));
-        self.copied = Some(Copied { position, version, is_news });
+        self.last_snapshot = Some(SnapshotState { position, version, is_news });
         self.grown = 0;
     }
 
-    /// Notes that this site's copy is complete, and removes the messages that an older copy covers.
-    fn end_copy(&mut self, now: Now, out: &mut Vec<Effect>) {
+    /// Notes that this site's snapshot is complete, and removes the messages that an older snapshot covers.
+    fn end_snapshot(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(Saving { position, version, size, flushes, .. }) = self.saving.take() else { return };
-        (self.must_save, self.is_copy_ahead) = (false, false);
+        (self.must_save, self.is_snapshot_ahead) = (false, false);
         (self.size, self.flushes) = (size, flushes);
         if let Some((before, _)) = self.covered.take_if(|(_, since)| now.steady >= *since + SYNCED_AFTER) {
             out.push(Effect::Journal(Ask::Trim(before + 1)));
         }
-        self.note_copy(position, version, true, now);
+        self.note_snapshot(position, version, true, now);
     }
 }
 
 impl Site {
-    /// Receives a part of the newest copy, or learns that there is none.
+    /// Receives a part of the newest snapshot, or learns that there is none.
     pub(super) fn load(&mut self, part: Option<&[u8]>, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let Some(journal) = &self.journal else { return };
         let result = match journal.stage {
@@ -108,36 +108,38 @@ impl Site {
         }
     }
 
-    /// Reads the whole copy if this site lacks changes that may be nowhere else, and otherwise the messages.
+    /// Reads the whole snapshot if this site lacks changes that may be nowhere else, and otherwise the messages.
     fn choose(&mut self, title: Option<&[u8]>, now: Now, out: &mut Vec<Effect>) -> Result<(), String> {
         let is_new = self.cluster() == 0;
         let title: Option<Title<'_>> = title.map(postcard::from_bytes).transpose().map_err(|_| DAMAGED)?;
         let position = title.as_ref().map_or(0, |title| title.position);
         self.with_journal(|journal| {
-            if journal.copied.as_ref().is_some_and(|copied| copied.position > position) {
-                // The engine has lost the newest copy.
+            if journal.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.position > position) {
+                // The engine has lost the newest snapshot.
                 journal.forget(now);
             }
-            journal.is_copy_ahead |= position >= journal.fence;
-            journal.must_save |= journal.is_copy_ahead;
+            journal.is_snapshot_ahead |= position >= journal.fence;
+            journal.must_save |= journal.is_snapshot_ahead;
         });
         if let Some(title) = title {
             self.check_cluster(title.cluster).map_err(|reason| reason.text)?;
             let version = wire::decode(title.version).map_err(|_| DAMAGED)?;
             let is_known = self.store.knows(&version);
             let Some(journal) = &mut self.journal else { return Ok(()) };
-            journal.note_copy(title.position, version, false, now);
+            journal.note_snapshot(title.position, version, false, now);
             journal.sum = title.sum;
             if is_new || journal.must_load {
                 journal.stage = Stage::Loading;
                 out.push(Effect::Journal(Ask::LoadMore));
                 return Ok(());
             }
-            if is_known && journal.read.0 < title.position && !journal.is_copy_ahead {
+            if is_known && journal.read.0 < title.position && !journal.is_snapshot_ahead {
                 (journal.read, journal.parts) = ((title.position, title.sum), Incoming::default());
                 // The messages that were read before are not compared, so they can be lost.
-                journal.seen =
-                    journal.copied.as_ref().map_or_else(Default::default, |copied| copied.version.clone());
+                journal.seen = journal
+                    .last_snapshot
+                    .as_ref()
+                    .map_or_else(Default::default, |last_snapshot| last_snapshot.version.clone());
                 journal.begin_progress(now);
             }
         }
@@ -165,21 +167,22 @@ impl Site {
         let seed = self.rng.u64(..);
         let Some(journal) = &mut self.journal else { return Ok(()) };
         match Message::decode(part.ok_or(DAMAGED)?).ok_or(DAMAGED)? {
-            Message::CopyHead(head) => {
+            Message::SnapshotHead(head) => {
                 let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
                 journal.loading = Some(Box::new(store));
             }
-            Message::CopyPiece(piece) => {
+            Message::SnapshotPiece(piece) => {
                 let store = journal.loading.as_mut().ok_or(DAMAGED)?;
                 store.add_piece(piece).map_err(|error| error.to_string())?;
             }
-            Message::CopyEnd(version) => {
+            Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| DAMAGED)?;
                 let store = journal.loading.take().ok_or(DAMAGED)?;
-                let position = journal.copied.as_ref().filter(|_| !journal.is_copy_ahead);
-                journal.read = position.map_or((0, None), |copied| (copied.position, journal.sum));
+                let position = journal.last_snapshot.as_ref().filter(|_| !journal.is_snapshot_ahead);
+                journal.read =
+                    position.map_or((0, None), |last_snapshot| (last_snapshot.position, journal.sum));
                 journal.parts = Incoming::default();
-                if !self.use_copy(*store, target, log, now, out) {
+                if !self.use_snapshot(*store, target, log, now, out) {
                     return Err(LACKS.to_owned());
                 }
                 self.begin_to_read(out);
@@ -191,12 +194,12 @@ impl Site {
         Ok(())
     }
 
-    /// Begins a copy if one is due, or ends it. Reads the newest one if that has changes which never arrived here.
+    /// Begins a snapshot if one is due, or ends it. Reads the newest one if that has changes which never arrived here.
     pub(super) fn save_to_journal(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let is_first = self.peers.iter().all(|(name, peer)| !peer.is_on_journal() || *name > self.name());
         let may_save = !self.only_reads();
         let is_whole = !self.is_loading() && self.waiting.is_empty();
-        let (least, flushes) = (self.settings.copy_after, self.store.flushes());
+        let (least, flushes) = (self.settings.snapshot_after, self.store.flushes());
         let (lacks, closes_gap) = (self.lacks_snapshot(), self.may_close_gap(is_first, now));
         let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
         if lacks && now.steady >= *journal.lacks.get_or_insert(now.steady) + GAP {
@@ -209,40 +212,40 @@ impl Site {
         let has_grown = journal.grown > least.max(journal.size) || journal.flushes != flushes;
         let is_wanted = journal.must_save || is_first && has_grown;
         let is_due = may_save && if journal.has_gap() { closes_gap } else { is_wanted };
-        // An older copy must not take the place of one that another site has completed meanwhile.
-        let newest = journal.copied.as_ref().map_or(0, |copied| copied.position);
+        // An older snapshot must not take the place of one that another site has completed meanwhile.
+        let newest = journal.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position);
         match &mut journal.saving {
             Some(saving) if saving.position < newest && !journal.must_save => journal.saving = None,
-            None if is_due && is_whole && journal.parts.is_empty() => self.begin_copy(log, now, out),
+            None if is_due && is_whole && journal.parts.is_empty() => self.begin_snapshot(log, now, out),
             Some(saving) if matches!(saving.step, Step::Waits(end) if journal.progress.known() >= end) => {
                 saving.step = Step::Ends;
-                out.push(Effect::Journal(Ask::Save(CopyStep::End(saving.position))));
+                out.push(Effect::Journal(Ask::Save(SnapshotStep::End(saving.position))));
             }
             _ => {}
         }
     }
 
-    fn begin_copy(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    fn begin_snapshot(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
         let (version, incarnation, flushes) = (self.store.version(), self.store.id(), self.store.flushes());
         self.with_journal(|journal| {
             let ((position, sum), step) = (journal.read, Step::Title);
             journal.saving = Some(Saving { position, sum, version, incarnation, flushes, step, size: 0 });
         });
-        out.push(Effect::Journal(Ask::Save(CopyStep::Begin)));
+        out.push(Effect::Journal(Ask::Save(SnapshotStep::Begin)));
     }
 
-    /// Writes the next part of the copy.
+    /// Writes the next part of the snapshot.
     pub(super) fn go_on_saving(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
         let (cluster, limit) = (self.cluster(), self.settings.piece);
         let Some(journal) = &mut self.journal else { return };
         let Some(saving) = &mut journal.saving else { return };
         if saving.step == Step::Ends {
-            return journal.end_copy(now, out);
+            return journal.end_snapshot(now, out);
         }
         if (saving.incarnation, saving.flushes) != (self.store.id(), self.store.flushes()) {
-            return self.begin_copy(log, now, out);
+            return self.begin_snapshot(log, now, out);
         }
         let (part, next) = match saving.step {
             Step::Title => {
@@ -252,21 +255,21 @@ impl Site {
                 (postcard::to_allocvec(&title).expect("a title can be encoded"), Step::Head)
             }
             Step::Head => (
-                Message::CopyHead(Bytes::new(&self.store.copy_head())).encode(),
+                Message::SnapshotHead(Bytes::new(&self.store.snapshot_head())).encode(),
                 Step::Piece(Cursor::default()),
             ),
             Step::Piece(from) => {
-                let (piece, next) = self.store.copy_piece(from, limit);
-                (Message::CopyPiece(Bytes::new(&piece)).encode(), next.map_or(Step::End, Step::Piece))
+                let (piece, next) = self.store.snapshot_piece(from, limit);
+                (Message::SnapshotPiece(Bytes::new(&piece)).encode(), next.map_or(Step::End, Step::Piece))
             }
             Step::End => {
                 let version = wire::encode(&self.store.version());
-                (Message::CopyEnd(Bytes::new(&version)).encode(), Step::Waits(log.end()))
+                (Message::SnapshotEnd(Bytes::new(&version)).encode(), Step::Waits(log.end()))
             }
             Step::Waits(_) | Step::Ends => return,
         };
         saving.step = next;
         saving.size += part.len() as u64;
-        out.push(Effect::Journal(Ask::Save(CopyStep::Part(part))));
+        out.push(Effect::Journal(Ask::Save(SnapshotStep::Part(part))));
     }
 }

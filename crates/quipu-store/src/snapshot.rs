@@ -1,12 +1,12 @@
-//! Copies of the whole content, made in pieces while the store keeps working.
+//! Snapshots of the whole content, made in pieces while the store keeps working.
 //!
-//! A copy consists of a head and pieces. Pieces are taken at different times, so a key may already hold changes made
+//! A snapshot consists of a head and pieces. Pieces are taken at different times, so a key may already hold changes made
 //! after the head was taken. A restored store must therefore receive all frames after the head's version again, at
 //! least up to the version at which the last piece was taken. Until then its content does not match its version.
 //! Applying a change twice is harmless if all later changes follow.
 //!
 //! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when an expiry sets values aside or
-//! brings them back. The next piece then has the whole key, so that further moves cannot hold up the copy.
+//! brings them back. The next piece then has the whole key, so that further moves cannot hold up the snapshot.
 
 mod merge;
 
@@ -16,13 +16,13 @@ use serde_bytes::Bytes;
 
 use crate::frame::{Frame, TIMED, check_format};
 use crate::incarnations::{Dot, Incarnations};
-use crate::object::{Copied, CopiedMore, Object};
+use crate::object::{Image, MoreImage, Object};
 use crate::store::{Decisions, Recent};
 use crate::times::Times;
 use crate::{FrameError, Store};
-pub use merge::Snapshot;
+pub use merge::LoadedSnapshot;
 
-/// The place at which a piece of a copy begins. The default is that of the first piece.
+/// The place at which a piece of a snapshot begins. The default is that of the first piece.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The cell of a key, and the cell from which its parts are still to be copied.
@@ -57,17 +57,17 @@ struct Piece<'a> {
     /// True if the first key has further cells of the previous piece's last one.
     continues: bool,
     #[serde(borrow)]
-    keys: Vec<(&'a Bytes, Copied<'a>)>,
+    keys: Vec<(&'a Bytes, Image<'a>)>,
 }
 
 /// The content that format 4 does not know, with the index of its key in the piece. It follows the piece, unless there is
 /// none.
-type More<'a> = Vec<(usize, CopiedMore<'a>)>;
+type More<'a> = Vec<(usize, MoreImage<'a>)>;
 
 impl Store {
-    /// Returns the head of a copy. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
+    /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
     /// the pieces.
-    pub fn copy_head(&self) -> Vec<u8> {
+    pub fn snapshot_head(&self) -> Vec<u8> {
         let head = Head { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
         let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
         if self.format < TIMED {
@@ -81,9 +81,9 @@ impl Store {
         self.decisions.extend_head(head, self.format)
     }
 
-    /// Returns a piece of a copy: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next piece
+    /// Returns a piece of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next piece
     /// begins, or `None` after the last piece.
-    pub fn copy_piece(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
+    pub fn snapshot_piece(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
         let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
         let is_moved = from.part > 0 && self.keys.moves.has_since(from.cell, from.moves);
         let (mut cell, mut part) = (from.cell, if is_moved { 0 } else { from.part });
@@ -108,7 +108,7 @@ impl Store {
         let mut bytes = postcard::to_allocvec(&piece).expect("a piece has no part that cannot be encoded");
         let more = contents.iter().enumerate();
         let more: More<'_> = more
-            .filter_map(|(at, (_, content, part))| Some((at, content.copied_more(part, &self.incarnations)?)))
+            .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
             .collect();
         if !more.is_empty() {
             bytes = postcard::to_extend(&more, bytes).expect("a piece has no part that cannot be encoded");
@@ -116,10 +116,10 @@ impl Store {
         (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves.count() }))
     }
 
-    /// Creates a store from the head of a copy. It writes as `me`, under the same conditions as in [`Store::new`].
+    /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in [`Store::new`].
     ///
     /// # Errors
-    /// [`FrameError`] if the bytes are not those of [`Store::copy_head`].
+    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_head`].
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
@@ -142,10 +142,10 @@ impl Store {
         Ok(store)
     }
 
-    /// Adds a piece of the copy that this store was restored from.
+    /// Adds a piece of the snapshot that this store was restored from.
     ///
     /// # Errors
-    /// [`FrameError`] if the bytes are not those of [`Store::copy_piece`]. The content is then unchanged.
+    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_piece`]. The content is then unchanged.
     pub fn add_piece(&mut self, piece: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
         let (piece, more) = postcard::take_from_bytes::<Piece<'_>>(piece).map_err(|_| damaged)?;
@@ -161,13 +161,13 @@ impl Store {
         };
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
-        for (index, (key, copy)) in piece.keys.into_iter().enumerate() {
+        for (index, (key, snapshot)) in piece.keys.into_iter().enumerate() {
             let more = more.next_if(|(at, _)| *at == index).map(|(_, more)| more);
             self.keys.restore(key, |object| {
                 if index > 0 || !piece.continues {
                     *object = Object::default();
                 }
-                object.restore(copy, more, &name, (&self.incarnations, seed));
+                object.restore(snapshot, more, &name, (&self.incarnations, seed));
             });
             self.note_missing(key);
         }

@@ -17,28 +17,28 @@ use crate::{FrameError, RESERVED, Store};
 const PIECE: usize = 1 << 20;
 
 /// The encoded content of a store at one moment.
-pub struct Snapshot {
+pub struct LoadedSnapshot {
     head: Vec<u8>,
     pieces: Vec<Vec<u8>>,
 }
 
 impl Store {
     /// Returns the whole content. Call [`Store::take_frames`] first.
-    pub fn snapshot(&self) -> Snapshot {
+    pub fn snapshot(&self) -> LoadedSnapshot {
         let (mut pieces, mut next) = (Vec::new(), Some(Cursor::default()));
         while let Some(from) = next {
-            let (piece, after) = self.copy_piece(from, PIECE);
+            let (piece, after) = self.snapshot_piece(from, PIECE);
             pieces.push(piece);
             next = after;
         }
-        Snapshot { head: self.copy_head(), pieces }
+        LoadedSnapshot { head: self.snapshot_head(), pieces }
     }
 
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
     ///
     /// # Errors
     /// [`FrameError`] if the two stores together have too many incarnations. The content is then unchanged.
-    pub fn merge(&mut self, snapshot: Snapshot) -> Result<(), FrameError> {
+    pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
         let mut incarnations = self.incarnations.clone();
@@ -60,7 +60,7 @@ impl Store {
             self.note_missing(&name);
         }
         self.learn_places();
-        self.restart_copies();
+        self.restart_snapshots();
         self.change(&Change::DropOwn { key: Bytes::new(RESERVED) });
         self.take_frames().for_each(drop);
         Ok(())

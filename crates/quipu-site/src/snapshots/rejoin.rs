@@ -74,10 +74,10 @@ impl Peer {
 
 impl Site {
     /// Uses a complete snapshot from a linked site, in place of the content or beside it, or refuses it.
-    pub(super) fn accept_copy(
+    pub(super) fn accept_snapshot(
         &mut self,
         name: NodeName,
-        (copy, target): (Store, VersionVector),
+        (snapshot, target): (Store, VersionVector),
         log: &mut impl Log,
         now: Now,
         out: &mut Vec<Effect>,
@@ -87,25 +87,25 @@ impl Site {
         let Some(peer) = self.peers.get_mut(&name) else { return Ok(()) };
         let is_joining = std::mem::take(&mut peer.rejoin.is_joining);
         peer.rejoin.refused = None;
-        let had_unmerged = self.copies.unmerged.is_some();
-        if self.replace_store(copy, target.clone(), may_merge, log, now) {
-            if !had_unmerged && self.copies.unmerged.is_some() {
-                self.copies.is_merging = true;
+        let had_unmerged = self.snapshots.unmerged.is_some();
+        if self.replace_store(snapshot, target.clone(), may_merge, log, now) {
+            if !had_unmerged && self.snapshots.unmerged.is_some() {
+                self.snapshots.is_merging = true;
                 let text = "both sites have writes that no log has any more: merging";
                 out.push(Effect::Tell(name, text.into()));
             }
             // The earlier refusals were about other content.
             let refusals = self.peers.values_mut().filter_map(|peer| peer.rejoin.refused.as_mut());
             refusals.for_each(|refused| refused.ours = None);
-            self.peers.entry(name).and_modify(Peer::forget_copy);
-            self.copies.needs_merge = None;
-            self.copies.replace();
+            self.peers.entry(name).and_modify(Peer::forget_snapshot);
+            self.snapshots.needs_merge = None;
+            self.snapshots.replace();
             self.save_if_due(log, now, out);
             return Ok(());
         }
         // Incomplete content cannot be merged.
         let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
-        if !(can_wait && (is_valid || is_joining || self.copies.is_merging)) {
+        if !(can_wait && (is_valid || is_joining || self.snapshots.is_merging)) {
             return Err(Reason::for_both(format!(
                 "this site and {name} each lack changes that the other's log no longer has: start one with an empty data \
                  directory and --peer"
@@ -126,7 +126,7 @@ impl Site {
 
     /// Finds out whether only a merge can supply what the refused snapshots have. `others` are the other members.
     pub(crate) fn tend_refusals(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
-        let since = self.copies.needs_merge.take();
+        let since = self.snapshots.needs_merge.take();
         if self.peers.values().all(|peer| peer.refused().is_none()) {
             return;
         }
@@ -153,7 +153,7 @@ impl Site {
             );
             out.push(Effect::Tell(name, text.into()));
         } else {
-            self.copies.needs_merge = since.or(Some(now.steady));
+            self.snapshots.needs_merge = since.or(Some(now.steady));
         }
     }
 
@@ -169,7 +169,7 @@ impl Site {
     /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
     /// have to be merged again.
     fn merge_partner(&self, now: Now) -> Option<NodeName> {
-        self.copies.needs_merge.filter(|since| now.steady >= since + MERGE_DELAY)?;
+        self.snapshots.needs_merge.filter(|since| now.steady >= since + MERGE_DELAY)?;
         let goes_first = |(name, peer): (NodeName, &Peer)| {
             peer.divergence().is_merging || name > self.name() && peer.divergence().needs_merge
         };
@@ -185,9 +185,9 @@ impl Site {
     /// Tells a peer the state of this site, unless there is nothing to tell.
     pub(crate) fn send_divergence(&self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
         let Some(peer) = self.peer(name) else { return };
-        let (needs_merge, is_merging) = (self.copies.needs_merge.is_some(), self.copies.is_merging);
+        let (needs_merge, is_merging) = (self.snapshots.needs_merge.is_some(), self.snapshots.is_merging);
         let wants_snapshot =
-            peer.refused().is_some() && !self.is_receiving_copy() && self.may_ask_for_snapshot(name, now);
+            peer.refused().is_some() && !self.is_receiving_snapshot() && self.may_ask_for_snapshot(name, now);
         if (needs_merge || is_merging || wants_snapshot) && self.merges_with(name) {
             let state = Divergence { sent: now.steady, needs_merge, is_merging, wants_snapshot };
             out.push(Effect::Send(name, Message::Diverged(state).encode()));
@@ -201,16 +201,16 @@ impl Site {
         };
         peer.rejoin.theirs = state;
         if state.wants_snapshot && matches!(peer.sending, Sending::Nothing) {
-            peer.forget_copy();
+            peer.forget_snapshot();
         }
     }
 
     /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
     pub(super) fn merge_own_content(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) -> bool {
-        let Some(own) = self.copies.unmerged.take() else { return true };
+        let Some(own) = self.snapshots.unmerged.take() else { return true };
         self.commit(log, now);
         if self.store.merge(own).is_err() {
-            self.copies.next = u64::MAX;
+            self.snapshots.next = u64::MAX;
             let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
             out.push(Effect::Tell(self.name(), problem.into()));
             return false;
@@ -219,7 +219,7 @@ impl Site {
             log.append(frame, now.steady);
         }
         // Every site needs the merged snapshot, whatever it has received before.
-        self.peers.values_mut().for_each(Peer::hasten_copy);
+        self.peers.values_mut().for_each(Peer::hasten_snapshot);
         true
     }
 }

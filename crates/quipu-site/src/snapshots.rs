@@ -1,58 +1,58 @@
-//! Copies of the content. A site saves one in its data directory, sends one to a site that lacks more than the log has, and
+//! Snapshots of the content. A site saves one in its data directory, sends one to a site that lacks more than the log has, and
 //! receives one itself.
 
 mod rejoin;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Cursor, FrameError, RESERVED, Snapshot, Store};
+use quipu_store::{Cursor, FrameError, LoadedSnapshot, RESERVED, Store};
 use serde_bytes::Bytes;
 
 use crate::Site;
 use crate::log::Log;
 use crate::message::Message;
 use crate::peer::Sending;
-use crate::site::{CopyStep, Effect, Now, Reason};
+use crate::site::{Effect, Now, Reason, SnapshotStep};
 
 pub(crate) use rejoin::Rejoin;
 
-/// The copies in the data directory. Each is named after the position up to which it covers the log.
+/// The snapshots in the data directory. Each is named after the position up to which it covers the log.
 #[derive(Default)]
-pub(crate) struct Copies {
-    /// The unfinished copy, and the place at which its next piece begins.
+pub(crate) struct Snapshots {
+    /// The unfinished snapshot, and the place at which its next piece begins.
     unfinished: Option<(u64, Cursor)>,
-    /// The latest copy that was begun, and the latest that was completed or given up.
+    /// The latest snapshot that was begun, and the latest that was completed or given up.
     begun: Option<u64>,
     ended: Option<u64>,
-    /// The newest complete copy, and its size if it was made since the start.
+    /// The newest complete snapshot, and its size if it was made since the start.
     newest: u64,
     size: u64,
-    /// The first copy of content that came from another site. The directory needs it to be complete.
+    /// The first snapshot of content that came from another site. The directory needs it to be complete.
     awaited: Option<u64>,
-    /// True if a copy must begin although the log is short.
+    /// True if a snapshot must begin although the log is short.
     is_wanted: bool,
-    /// The time from which the next copy may begin.
+    /// The time from which the next snapshot may begin.
     next: u64,
-    /// [`Store::flushes`] when the latest copy began.
+    /// [`Store::flushes`] when the latest snapshot began.
     flushes: u64,
     /// The content from before a snapshot that lacked a part of it, until the two are merged.
-    pub(crate) unmerged: Option<Snapshot>,
+    pub(crate) unmerged: Option<LoadedSnapshot>,
     /// True from then until the site serves clients again.
     pub(crate) is_merging: bool,
     /// The time since which only a merge can supply what this site lacks.
     needs_merge: Option<u64>,
 }
 
-impl Copies {
+impl Snapshots {
     pub(crate) fn new(newest: u64) -> Self {
         Self { newest, ..Self::default() }
     }
 
-    /// Returns the position up to which the newest copy covers the log.
+    /// Returns the position up to which the newest snapshot covers the log.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Asks for a copy, so that a start does not depend on the log so far.
+    /// Asks for a snapshot, so that a start does not depend on the log so far.
     pub(crate) const fn want(&mut self) {
         self.is_wanted = true;
     }
@@ -65,14 +65,14 @@ impl Copies {
         }
     }
 
-    /// Gives up the unfinished copy, because the content comes from another site now. A new copy is awaited.
+    /// Gives up the unfinished snapshot, because the content comes from another site now. A new snapshot is awaited.
     fn replace(&mut self) {
         (self.unfinished, self.begun, self.next) = (None, self.ended, 0);
         self.awaited = Some(u64::MAX);
     }
 
-    /// Returns true if a copy must begin. The log may become as large as the copy, so that copies of much content are rare.
-    /// After a flush there is little content, and a copy frees the disk.
+    /// Returns true if a snapshot must begin. The log may become as large as the snapshot, so that copies of much content are rare.
+    /// After a flush there is little content, and a snapshot frees the disk.
     fn is_due(&self, end: u64, flushes: u64, least: u64, now: Now) -> bool {
         let growth = end - self.newest.min(end);
         let is_needed = self.is_wanted || self.awaited.is_some() || self.flushes != flushes;
@@ -84,21 +84,23 @@ impl Copies {
 }
 
 impl Site {
-    /// Returns true while a copy for the data directory has further parts.
-    pub const fn is_copying(&self) -> bool {
-        self.copies.unfinished.is_some()
+    /// Returns true while a snapshot for the data directory has further parts.
+    pub const fn is_snapshotting(&self) -> bool {
+        self.snapshots.unfinished.is_some()
     }
 
     /// Returns true while a snapshot from another site takes memory beside the content.
-    pub fn is_receiving_copy(&self) -> bool {
+    pub fn is_receiving_snapshot(&self) -> bool {
         self.peers.values().any(|peer| peer.receiving.is_some())
     }
 
-    /// Saves a copy if it is time. Content from another site has changes that this one has not received yet. A start could not
+    /// Saves a snapshot if it is time. Content from another site has changes that this one has not received yet. A start could not
     /// tell them from others, so that content is saved once they have arrived.
     pub(crate) fn save_if_due(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
-        if is_valid && self.copies.is_due(log.end(), self.store.flushes(), self.settings.copy_after, now) {
+        if is_valid
+            && self.snapshots.is_due(log.end(), self.store.flushes(), self.settings.snapshot_after, now)
+        {
             self.begin_to_save(log, now, out);
         }
     }
@@ -108,41 +110,42 @@ impl Site {
             return;
         }
         self.commit(log, now);
-        if self.copies.awaited.is_some() && self.copies.ended >= Some(log.end()) && !self.only_reads() {
-            // A copy is known by its position, so the end of this one could not be told from that of the previous one.
+        if self.snapshots.awaited.is_some() && self.snapshots.ended >= Some(log.end()) && !self.only_reads() {
+            // A snapshot is known by its position, so the end of this one could not be told from that of the previous one.
             let (name, address) = (self.name(), self.settings.address.clone());
             self.call(&[b"HSET", RESERVED, name.as_str().as_bytes(), address.as_bytes()]);
             self.commit(log, now);
         }
         let position = log.end();
-        out.push(Effect::Copy(CopyStep::Begin));
-        out.push(Effect::Copy(CopyStep::Part(self.store.copy_head())));
-        (self.copies.unfinished, self.copies.begun) = (Some((position, Cursor::default())), Some(position));
-        if self.copies.awaited.is_some() {
-            self.copies.awaited = self.copies.begun;
+        out.push(Effect::Snapshot(SnapshotStep::Begin));
+        out.push(Effect::Snapshot(SnapshotStep::Part(self.store.snapshot_head())));
+        (self.snapshots.unfinished, self.snapshots.begun) =
+            (Some((position, Cursor::default())), Some(position));
+        if self.snapshots.awaited.is_some() {
+            self.snapshots.awaited = self.snapshots.begun;
         }
-        self.copies.next = now.steady + self.settings.copy_every;
-        (self.copies.flushes, self.copies.is_wanted) = (self.store.flushes(), false);
+        self.snapshots.next = now.steady + self.settings.snapshot_every;
+        (self.snapshots.flushes, self.snapshots.is_wanted) = (self.store.flushes(), false);
     }
 
-    /// Saves the next piece of the unfinished copy.
+    /// Saves the next piece of the unfinished snapshot.
     pub(crate) fn save_piece(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let Some((position, from)) = self.copies.unfinished else { return };
+        let Some((position, from)) = self.snapshots.unfinished else { return };
         self.commit(log, now);
-        if self.copies.flushes != self.store.flushes() {
+        if self.snapshots.flushes != self.store.flushes() {
             return self.begin_to_save(log, now, out);
         }
-        let (piece, next) = self.store.copy_piece(from, self.settings.piece);
-        out.push(Effect::Copy(CopyStep::Part(piece)));
-        self.copies.unfinished = next.map(|next| (position, next));
+        let (piece, next) = self.store.snapshot_piece(from, self.settings.piece);
+        out.push(Effect::Snapshot(SnapshotStep::Part(piece)));
+        self.snapshots.unfinished = next.map(|next| (position, next));
         if next.is_none() {
-            out.push(Effect::Copy(CopyStep::End(position)));
+            out.push(Effect::Snapshot(SnapshotStep::End(position)));
         }
     }
 
-    /// Sends the next parts of a copy. The frames since its beginning are sent afterwards, as usual. If another site fills
-    /// this one meanwhile, the link ends, and the copy begins again later.
-    pub(crate) fn send_copy(
+    /// Sends the next parts of a snapshot. The frames since its beginning are sent afterwards, as usual. If another site fills
+    /// this one meanwhile, the link ends, and the snapshot begins again later.
+    pub(crate) fn send_snapshot(
         &mut self,
         name: NodeName,
         room: usize,
@@ -153,10 +156,10 @@ impl Site {
         let from = match peer.sending {
             Sending::Nothing => return Ok(()),
             Sending::Wanted => {
-                // The log is kept as before: the site may refuse the copy, and then needs other frames of the log.
-                peer.copied = self.store.version();
-                let head = self.store.copy_head();
-                out.push(Effect::Send(name, Message::CopyHead(Bytes::new(&head)).encode()));
+                // The log is kept as before: the site may refuse the snapshot, and then needs other frames of the log.
+                peer.last_snapshot = self.store.version();
+                let head = self.store.snapshot_head();
+                out.push(Effect::Send(name, Message::SnapshotHead(Bytes::new(&head)).encode()));
                 peer.sending = Sending::Piece(Cursor::default(), incarnation, flushes);
                 return Ok(());
             }
@@ -165,18 +168,18 @@ impl Site {
                 return Err(Reason { text, is_for_both: false });
             }
             Sending::Piece(_, _, before) if before != flushes => {
-                // The rest of the copy would be that of another content.
+                // The rest of the snapshot would be that of another content.
                 peer.sending = Sending::Wanted;
                 return Ok(());
             }
             Sending::Piece(from, ..) => from,
         };
-        let (piece, next) = self.store.copy_piece(from, room);
-        out.push(Effect::Send(name, Message::CopyPiece(Bytes::new(&piece)).encode()));
+        let (piece, next) = self.store.snapshot_piece(from, room);
+        out.push(Effect::Send(name, Message::SnapshotPiece(Bytes::new(&piece)).encode()));
         peer.sending = next.map_or(Sending::Nothing, |next| Sending::Piece(next, incarnation, flushes));
         if next.is_none() {
             let version = wire::encode(&self.store.version());
-            out.push(Effect::Send(name, Message::CopyEnd(Bytes::new(&version)).encode()));
+            out.push(Effect::Send(name, Message::SnapshotEnd(Bytes::new(&version)).encode()));
         }
         Ok(())
     }
@@ -191,11 +194,11 @@ impl Site {
     }
 
     pub(crate) fn receive_piece(&mut self, name: NodeName, piece: &[u8]) -> Result<(), FrameError> {
-        let copy = self.peers.get_mut(&name).and_then(|peer| peer.receiving.as_mut());
-        copy.map_or(Ok(()), |copy| copy.add_piece(piece))
+        let snapshot = self.peers.get_mut(&name).and_then(|peer| peer.receiving.as_mut());
+        snapshot.map_or(Ok(()), |snapshot| snapshot.add_piece(piece))
     }
 
-    /// Uses a complete copy.
+    /// Uses a complete snapshot.
     pub(crate) fn receive_end(
         &mut self,
         name: NodeName,
@@ -204,23 +207,23 @@ impl Site {
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
-        let copy = self.peers.get_mut(&name).and_then(|peer| peer.receiving.take());
-        let Some(copy) = copy else { return Ok(()) };
-        self.accept_copy(name, (*copy, target), log, now, out)
+        let snapshot = self.peers.get_mut(&name).and_then(|peer| peer.receiving.take());
+        let Some(snapshot) = snapshot else { return Ok(()) };
+        self.accept_snapshot(name, (*snapshot, target), log, now, out)
     }
 
-    /// Replaces the content with a copy. The directory must have it before clients see it. Returns false if the copy lacks something.
-    pub(crate) fn use_copy(
+    /// Replaces the content with a snapshot. The directory must have it before clients see it. Returns false if the snapshot lacks something.
+    pub(crate) fn use_snapshot(
         &mut self,
-        copy: Store,
+        snapshot: Store,
         target: VersionVector,
         log: &mut impl Log,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let is_used = self.replace_store(copy, target, false, log, now);
+        let is_used = self.replace_store(snapshot, target, false, log, now);
         if is_used {
-            self.copies.replace();
+            self.snapshots.replace();
             self.save_if_due(log, now, out);
         }
         is_used
@@ -230,7 +233,7 @@ impl Site {
     pub(crate) fn open_if_complete(&mut self) {
         let is_complete = self.target.as_ref().is_some_and(|target| self.store.knows(target));
         let is_behind = self.journal.as_ref().is_some_and(crate::journal::Journal::is_incomplete);
-        if is_complete && !is_behind && self.copies.awaited.is_none() {
+        if is_complete && !is_behind && self.snapshots.awaited.is_none() {
             self.open_to_clients();
         }
     }
@@ -257,12 +260,12 @@ pub(crate) mod tests {
             address: name.to_owned(),
             peers: Vec::new(),
             cluster: Some(NonZeroU64::MIN),
-            copy_after: u64::MAX,
-            copy_every: 0,
+            snapshot_after: u64::MAX,
+            snapshot_every: 0,
             piece: 100,
             format: FORMAT,
         };
-        Site::open(Opened { store, waiting: Waiting::default(), copied: 0 }, settings, 7)
+        Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
     }
 
     #[test]
@@ -276,17 +279,17 @@ pub(crate) mod tests {
         assert_eq!((paris.store.keys_in(1).0, paris.members()), (20, members));
     }
 
-    /// After a flush the keys are in other positions, so the rest of the copy would not be the missing part.
+    /// After a flush the keys are in other positions, so the rest of the snapshot would not be the missing part.
     #[test]
-    fn a_copy_begins_again_after_a_flush() {
+    fn a_snapshot_begins_again_after_a_flush() {
         let (mut paris, mut log, oslo) = (site("paris"), MemoryLog::default(), NodeName::new("oslo"));
         let mut hello = site("oslo").hello(0, Vec::new());
         hello.cluster = 0;
         assert_eq!(paris.link(&hello), Ok(true));
         paris.step(Input::Tick, &mut log, Now::default(), &mut Vec::new());
-        let (mut copy, mut heads, mut is_complete) = (None::<Store>, 0, false);
+        let (mut snapshot, mut heads, mut is_complete) = (None::<Store>, 0, false);
         while !is_complete {
-            if copy.as_ref().is_some_and(|copy| copy.has(b"paris3")) && heads == 1 {
+            if snapshot.as_ref().is_some_and(|snapshot| snapshot.has(b"paris3")) && heads == 1 {
                 paris.store.execute(&[b"FLUSHALL"], &mut Replies::default());
             }
             let mut out = Vec::new();
@@ -294,21 +297,23 @@ pub(crate) mod tests {
             for effect in out {
                 let Effect::Send(_, message) = effect else { continue };
                 match Message::decode(&message) {
-                    Some(Message::CopyHead(head)) => {
+                    Some(Message::SnapshotHead(head)) => {
                         heads += 1;
-                        copy = Store::restore(ReplicaId::new(oslo, 1), 7, head).ok();
+                        snapshot = Store::restore(ReplicaId::new(oslo, 1), 7, head).ok();
                     }
-                    Some(Message::CopyPiece(piece)) => copy.as_mut().unwrap().add_piece(piece).unwrap(),
-                    other => is_complete = matches!(other, Some(Message::CopyEnd(_))),
+                    Some(Message::SnapshotPiece(piece)) => {
+                        snapshot.as_mut().unwrap().add_piece(piece).unwrap()
+                    }
+                    other => is_complete = matches!(other, Some(Message::SnapshotEnd(_))),
                 }
             }
         }
-        assert!(copy.unwrap().has(RESERVED));
+        assert!(snapshot.unwrap().has(RESERVED));
     }
 
-    /// The keys of the new store are in another order, so the rest of the copy would not be the missing part.
+    /// The keys of the new store are in another order, so the rest of the snapshot would not be the missing part.
     #[test]
-    fn a_copy_ends_when_the_store_that_it_comes_from_is_replaced() {
+    fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
         let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
         let (tokyo, oslo) = (site("tokyo"), NodeName::new("oslo"));
         let mut hello = site("oslo").hello(0, Vec::new());
@@ -327,32 +332,33 @@ pub(crate) mod tests {
         assert_eq!(paris.link(&hello), Ok(true));
         let version = wire::encode(&tokyo.store.version());
         let (head, (piece, _)) =
-            (tokyo.store.copy_head(), tokyo.store.copy_piece(Cursor::default(), usize::MAX));
+            (tokyo.store.snapshot_head(), tokyo.store.snapshot_piece(Cursor::default(), usize::MAX));
         for message in [
-            Message::CopyHead(Bytes::new(&head)),
-            Message::CopyPiece(Bytes::new(&piece)),
-            Message::CopyEnd(Bytes::new(&version)),
+            Message::SnapshotHead(Bytes::new(&head)),
+            Message::SnapshotPiece(Bytes::new(&piece)),
+            Message::SnapshotEnd(Bytes::new(&version)),
         ] {
             let input = Input::Received(NodeName::new("tokyo"), &message.encode());
             paris.step(input, &mut log, Now::default(), &mut Vec::new());
         }
         assert!(paris.is_loading());
-        // The site has the copy, and what only its own log had.
+        // The site has the snapshot, and what only its own log had.
         assert!(paris.store.has(b"tokyo0") && paris.store.has(b"paris0"));
         assert!(matches!(room(&mut paris, &mut log), Some(Effect::Unlink(name, _)) if name == oslo));
     }
 
     #[test]
-    fn a_received_copy_is_saved_at_a_new_position_although_the_log_has_not_grown() {
+    fn a_received_snapshot_is_saved_at_a_new_position_although_the_log_has_not_grown() {
         let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
         paris.commit(&mut log, Now::default());
         let before = log.end();
-        paris.step(Input::Copied(before, Some(1)), &mut log, Now::default(), &mut out);
+        paris.step(Input::SnapshotSaved(before, Some(1)), &mut log, Now::default(), &mut out);
         let tokyo = site("tokyo").store;
-        let mut copy = Store::restore(ReplicaId::new(paris.name(), 2), 7, &tokyo.copy_head()).unwrap();
-        copy.add_piece(&tokyo.copy_piece(Cursor::default(), usize::MAX).0).unwrap();
-        assert!(paris.use_copy(copy, tokyo.version(), &mut log, Now::default(), &mut out));
-        assert!(paris.copies.begun > Some(before));
+        let mut snapshot =
+            Store::restore(ReplicaId::new(paris.name(), 2), 7, &tokyo.snapshot_head()).unwrap();
+        snapshot.add_piece(&tokyo.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+        assert!(paris.use_snapshot(snapshot, tokyo.version(), &mut log, Now::default(), &mut out));
+        assert!(paris.snapshots.begun > Some(before));
     }
 
     /// A log of which one frame cannot be read.
@@ -394,7 +400,7 @@ pub(crate) mod tests {
     }
 
     fn send_to_each_other(mut sites: [(Site, Damaged); 2], writes: bool) {
-        let mut copies = 0;
+        let mut snapshots = 0;
         let hellos = [0, 1].map(|at: usize| sites[1 - at].0.hello(0, Vec::new()));
         for (at, hello) in hellos.iter().enumerate() {
             assert_eq!(sites[at].0.link(hello), Ok(true));
@@ -412,7 +418,8 @@ pub(crate) mod tests {
                 for effect in out {
                     assert!(!matches!(effect, Effect::Unlink(..)), "{effect:?}");
                     if let Effect::Send(_, message) = effect {
-                        copies += u32::from(matches!(Message::decode(&message), Some(Message::CopyHead(_))));
+                        snapshots +=
+                            u32::from(matches!(Message::decode(&message), Some(Message::SnapshotHead(_))));
                         let ((site, log), name) = (&mut sites[1 - at], ["paris", "tokyo"][at]);
                         site.step(Input::Received(name.into(), &message), log, now, &mut Vec::new());
                     }
@@ -421,6 +428,6 @@ pub(crate) mod tests {
         }
         let [(paris, _), (tokyo, _)] = &sites;
         assert_eq!((paris.store.version(), tokyo.store.has(b"paris19")), (tokyo.store.version(), true));
-        assert_eq!(copies, 1);
+        assert_eq!(snapshots, 1);
     }
 }
