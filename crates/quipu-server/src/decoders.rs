@@ -58,9 +58,9 @@ fn feed_file(bytes: &[u8]) {
     while let Ok(Some(_)) = input.command() {}
     let Ok(mut reader) = Reader::new(Input::new(bytes)) else { return };
     while let Ok(Some(item)) = reader.next_item() {
-        if let Item::Value(piece) = item {
-            let dump = seal_dump(piece.content, u16::try_from(reader.version()).unwrap_or(0));
-            site.call(&[b"RESTORE", &piece.key, b"0", &dump, b"REPLACE"]);
+        if let Item::Value(chunk) = item {
+            let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap_or(0));
+            site.call(&[b"RESTORE", &chunk.key, b"0", &dump, b"REPLACE"]);
         }
     }
     site.check();
@@ -180,9 +180,9 @@ impl Site {
                     self.store = store;
                 }
             }
-            Message::SnapshotPiece(piece) => {
+            Message::SnapshotChunk(chunk) => {
                 self.is_copied = true;
-                let _ = self.store.add_piece(piece);
+                let _ = self.store.add_chunk(chunk);
             }
             Message::Report { version, .. }
             | Message::Requests { version, .. }
@@ -216,21 +216,21 @@ impl Site {
             self.call(&[b"HINCRBY", &key, b"field", b"1"]);
         }
         let frames: Vec<_> = self.store.take_frames().collect();
-        let (mut from, mut pieces) = (Some(Cursor::default()), Vec::new());
+        let (mut from, mut chunks) = (Some(Cursor::default()), Vec::new());
         while let Some(place) = from {
-            let (piece, next) = self.store.snapshot_piece(place, 1 << 20);
-            pieces.push(piece);
+            let (chunk, next) = self.store.snapshot_chunk(place, 1 << 20);
+            chunks.push(chunk);
             from = next;
         }
         let mut snapshot =
             Store::restore(id("tokyo"), 8, &self.store.snapshot_head()).expect("a copy of one's own");
-        for piece in pieces {
-            snapshot.add_piece(&piece).expect("a piece of one's own");
+        for chunk in chunks {
+            snapshot.add_chunk(&chunk).expect("a piece of one's own");
         }
         let known = frames.iter().all(|frame| snapshot.receive(&frame.bytes).is_ok());
         assert!(known, "a frame of one's own is damaged");
         self.call(&[b"FLUSHALL"]);
-        // A piece of a snapshot may hold changes whose frames have not arrived yet. Until then they cannot be removed.
+        // A chunk of a snapshot may hold changes whose frames have not arrived yet. Until then they cannot be removed.
         assert!(self.is_copied || self.keys().is_empty());
     }
 
@@ -283,8 +283,8 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
     if let Source::File = source {
         let mut file = quipu_rdb::Writer::new(Vec::new()).expect("memory");
         store.begin_save();
-        while let Some((piece, _)) = store.save_piece(100) {
-            file.add(&piece).expect("memory");
+        while let Some((chunk, _)) = store.save_chunk(100) {
+            file.add(&chunk).expect("memory");
         }
         return vec![file.finish().expect("memory")];
     }
@@ -297,8 +297,8 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
     let (mut from, mut snapshot) =
         (Some(Cursor::default()), Message::SnapshotHead(Bytes::new(&head)).encode());
     while let Some(place) = from {
-        let (piece, next) = store.snapshot_piece(place, 100);
-        snapshot.extend(Message::SnapshotPiece(Bytes::new(&piece)).encode());
+        let (chunk, next) = store.snapshot_chunk(place, 100);
+        snapshot.extend(Message::SnapshotChunk(Bytes::new(&chunk)).encode());
         from = next;
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());

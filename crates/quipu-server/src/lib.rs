@@ -172,8 +172,8 @@ const SNAPSHOT_AFTER: u64 = 64 << 20;
 /// Least time between the beginnings of two snapshots, in milliseconds.
 const SNAPSHOT_EVERY: u64 = 10_000;
 
-/// Size of the pieces in which a snapshot is made; clients are served between them.
-const PIECE: usize = 256 << 10;
+/// Size of the chunks in which a snapshot is made; clients are served between them.
+const CHUNK: usize = 256 << 10;
 
 /// Most keys that the message about unsaved changes names.
 const NAMED: usize = 10;
@@ -412,7 +412,7 @@ fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>)
     spawn(essential(link::dial_all(Rc::clone(server), addresses)));
 }
 
-/// Commits the changes of each turn as one frame, and makes snapshots in pieces.
+/// Commits the changes of each turn as one frame, and makes snapshots in chunks.
 async fn commit_all(server: Rc<Handle>) {
     let changed = Rc::clone(&server.borrow().changed);
     loop {

@@ -17,7 +17,7 @@ use crate::reports::Reports;
 use crate::server::Server;
 use crate::shard::{Handle, Shard};
 use crate::tasks::spawn;
-use crate::{PIECE, SNAPSHOT_AFTER, SNAPSHOT_EVERY, StartError, clock, spawn_duties};
+use crate::{CHUNK, SNAPSHOT_AFTER, SNAPSHOT_EVERY, StartError, clock, spawn_duties};
 
 /// A shard that was read from its directory.
 pub(crate) struct Opened {
@@ -117,7 +117,7 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
             .filter(|_| config.peers.is_empty() && config.log.is_none()),
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
-        piece: PIECE,
+        chunk: CHUNK,
         format: quipu_store::FORMAT,
     }
 }

@@ -18,7 +18,7 @@
 //!         cluster: 1.try_into().ok(),
 //!         snapshot_after: 64 << 20,
 //!         snapshot_every: 10_000,
-//!         piece: 256 << 10,
+//!         chunk: 256 << 10,
 //!         format: FORMAT,
 //!     };
 //!     Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
@@ -53,7 +53,7 @@
 //! - `snapshots.rs`: saved, sent and received snapshots. `duties.rs`: periodic work. `members.rs`: names and addresses.
 //! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
 //!   `requests.rs`: the way of a task to its home, and of the reply back. `queue.rs`: clients that wait for an element.
-//! - `trade.rs`: stocks, whose pieces move to the site that has buyers.
+//! - `trade.rs`: stocks, whose chunks move to the site that has buyers.
 //! - `message.rs`: messages between sites.
 //! - `data_dir/`: reading, writing and repairing the data directory of a site.
 

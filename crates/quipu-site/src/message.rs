@@ -30,7 +30,7 @@ pub enum Message<'a> {
     /// The beginning of a snapshot of the content.
     SnapshotHead(&'a Bytes),
     /// The next part of the snapshot.
-    SnapshotPiece(&'a Bytes),
+    SnapshotChunk(&'a Bytes),
     /// The snapshot is complete. Its content is valid once the store has this encoded version.
     SnapshotEnd(&'a Bytes),
     /// A message that a client published at the other site.
@@ -71,15 +71,15 @@ pub enum Message<'a> {
     /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins with all of them. Each
     /// has true for a pattern, the name and the number. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
-    /// The other site has buyers for a stock and lacks pieces. Since format 5.
+    /// The other site has buyers for a stock and lacks chunks. Since format 5.
     Wants {
         /// The stored name.
         stock: &'a Bytes,
         /// The number of the question.
         number: u64,
-        /// The number of pieces that the buyers lack.
+        /// The number of chunks that the buyers lack.
         needed: i64,
-        /// The number of pieces that the other site wants beyond that, because it sells much.
+        /// The number of chunks that the other site wants beyond that, because it sells much.
         more: i64,
     },
     /// The answer: the other site has given what it could. Since format 5.
@@ -160,7 +160,7 @@ impl<'a> Message<'a> {
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
         let content = match self {
-            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotPiece(bytes) => bytes.len(),
+            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotChunk(bytes) => bytes.len(),
             Self::Published { channel, payload } => channel.len() + payload.len(),
             _ => 48,
         };
@@ -256,7 +256,7 @@ mod tests {
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
             (Message::SnapshotHead(bytes), Class::Data),
-            (Message::SnapshotPiece(bytes), Class::Data),
+            (Message::SnapshotChunk(bytes), Class::Data),
             (Message::SnapshotEnd(bytes), Class::Data),
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
             (Message::Lacks(bytes), Class::Request),

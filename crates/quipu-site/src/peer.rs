@@ -83,7 +83,7 @@ pub(crate) enum Sending {
     Nothing,
     /// The site needs a snapshot.
     Wanted,
-    /// The next piece, the incarnation of the store that the snapshot comes from, and how often it had been flushed.
+    /// The next chunk, the incarnation of the store that the snapshot comes from, and how often it had been flushed.
     Piece(Cursor, ReplicaId, u64),
 }
 
@@ -433,7 +433,7 @@ impl Site {
                 self.note_answer(name, stock, number, version);
             }
             Message::SnapshotHead(head) => self.receive_head(name, head).map_err(|_| damaged())?,
-            Message::SnapshotPiece(piece) => self.receive_piece(name, piece).map_err(|_| damaged())?,
+            Message::SnapshotChunk(chunk) => self.receive_chunk(name, chunk).map_err(|_| damaged())?,
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| damaged())?;
                 self.receive_end(name, target, log, now, out)?;

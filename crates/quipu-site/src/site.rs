@@ -79,8 +79,8 @@ pub struct Settings {
     pub snapshot_after: u64,
     /// Least time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
     pub snapshot_every: u64,
-    /// Approximate size of the pieces in which a snapshot is saved, in bytes.
-    pub piece: usize,
+    /// Approximate size of the chunks in which a snapshot is saved, in bytes.
+    pub chunk: usize,
     /// The newest format that the site reads and writes: [`quipu_store::FORMAT`], except in a simulation of an older release.
     pub format: u8,
 }
@@ -308,7 +308,7 @@ impl Site {
                 self.tend_journal(log, now, out);
                 return self.end_requests(now, out);
             }
-            Input::SnapshotRoom => return self.save_piece(log, now, out),
+            Input::SnapshotRoom => return self.save_chunk(log, now, out),
             Input::SnapshotSaved(position, size) => return self.snapshots.end(position, size),
             Input::Full(is_full) => {
                 if !self.is_loading() {

@@ -18,7 +18,7 @@ pub(crate) use rejoin::Rejoin;
 /// The snapshots in the data directory. Each is named after the position up to which it covers the log.
 #[derive(Default)]
 pub(crate) struct Snapshots {
-    /// The unfinished snapshot, and the place at which its next piece begins.
+    /// The unfinished snapshot, and the place at which its next chunk begins.
     unfinished: Option<(u64, Cursor)>,
     /// The latest snapshot that was begun, and the latest that was completed or given up.
     begun: Option<u64>,
@@ -128,15 +128,15 @@ impl Site {
         (self.snapshots.flushes, self.snapshots.is_wanted) = (self.store.flushes(), false);
     }
 
-    /// Saves the next piece of the unfinished snapshot.
-    pub(crate) fn save_piece(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    /// Saves the next chunk of the unfinished snapshot.
+    pub(crate) fn save_chunk(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         let Some((position, from)) = self.snapshots.unfinished else { return };
         self.commit(log, now);
         if self.snapshots.flushes != self.store.flushes() {
             return self.begin_to_save(log, now, out);
         }
-        let (piece, next) = self.store.snapshot_piece(from, self.settings.piece);
-        out.push(Effect::Snapshot(SnapshotStep::Part(piece)));
+        let (chunk, next) = self.store.snapshot_chunk(from, self.settings.chunk);
+        out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
         self.snapshots.unfinished = next.map(|next| (position, next));
         if next.is_none() {
             out.push(Effect::Snapshot(SnapshotStep::End(position)));
@@ -174,8 +174,8 @@ impl Site {
             }
             Sending::Piece(from, ..) => from,
         };
-        let (piece, next) = self.store.snapshot_piece(from, room);
-        out.push(Effect::Send(name, Message::SnapshotPiece(Bytes::new(&piece)).encode()));
+        let (chunk, next) = self.store.snapshot_chunk(from, room);
+        out.push(Effect::Send(name, Message::SnapshotChunk(Bytes::new(&chunk)).encode()));
         peer.sending = next.map_or(Sending::Nothing, |next| Sending::Piece(next, incarnation, flushes));
         if next.is_none() {
             let version = wire::encode(&self.store.version());
@@ -193,9 +193,9 @@ impl Site {
         Ok(())
     }
 
-    pub(crate) fn receive_piece(&mut self, name: NodeName, piece: &[u8]) -> Result<(), FrameError> {
+    pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), FrameError> {
         let snapshot = self.peers.get_mut(&name).and_then(|peer| peer.receiving.as_mut());
-        snapshot.map_or(Ok(()), |snapshot| snapshot.add_piece(piece))
+        snapshot.map_or(Ok(()), |snapshot| snapshot.add_chunk(chunk))
     }
 
     /// Uses a complete snapshot.
@@ -262,7 +262,7 @@ pub(crate) mod tests {
             cluster: Some(NonZeroU64::MIN),
             snapshot_after: u64::MAX,
             snapshot_every: 0,
-            piece: 100,
+            chunk: 100,
             format: FORMAT,
         };
         Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
@@ -301,8 +301,8 @@ pub(crate) mod tests {
                         heads += 1;
                         snapshot = Store::restore(ReplicaId::new(oslo, 1), 7, head).ok();
                     }
-                    Some(Message::SnapshotPiece(piece)) => {
-                        snapshot.as_mut().unwrap().add_piece(piece).unwrap()
+                    Some(Message::SnapshotChunk(chunk)) => {
+                        snapshot.as_mut().unwrap().add_chunk(chunk).unwrap()
                     }
                     other => is_complete = matches!(other, Some(Message::SnapshotEnd(_))),
                 }
@@ -331,11 +331,11 @@ pub(crate) mod tests {
         hello.cluster = 1;
         assert_eq!(paris.link(&hello), Ok(true));
         let version = wire::encode(&tokyo.store.version());
-        let (head, (piece, _)) =
-            (tokyo.store.snapshot_head(), tokyo.store.snapshot_piece(Cursor::default(), usize::MAX));
+        let (head, (chunk, _)) =
+            (tokyo.store.snapshot_head(), tokyo.store.snapshot_chunk(Cursor::default(), usize::MAX));
         for message in [
             Message::SnapshotHead(Bytes::new(&head)),
-            Message::SnapshotPiece(Bytes::new(&piece)),
+            Message::SnapshotChunk(Bytes::new(&chunk)),
             Message::SnapshotEnd(Bytes::new(&version)),
         ] {
             let input = Input::Received(NodeName::new("tokyo"), &message.encode());
@@ -356,7 +356,7 @@ pub(crate) mod tests {
         let tokyo = site("tokyo").store;
         let mut snapshot =
             Store::restore(ReplicaId::new(paris.name(), 2), 7, &tokyo.snapshot_head()).unwrap();
-        snapshot.add_piece(&tokyo.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+        snapshot.add_chunk(&tokyo.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
         assert!(paris.use_snapshot(snapshot, tokyo.version(), &mut log, Now::default(), &mut out));
         assert!(paris.snapshots.begun > Some(before));
     }

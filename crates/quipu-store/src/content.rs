@@ -19,7 +19,7 @@ use crate::change::Target;
 use crate::expiries::NEVER;
 use crate::incarnations::{Incarnation, Incarnations};
 use crate::number::Number;
-use crate::object::{Image, MoreImage, Object, piece_of};
+use crate::object::{Image, MoreImage, Object, chunk_of};
 use crate::scalar::{Scalar, Shown, Steps, Text};
 use crate::slab::Slab;
 use crate::tally::Packed;
@@ -396,11 +396,11 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns how much of the content the next piece of a snapshot takes, as [`piece_of`] does.
-    pub(crate) fn piece(self, from: u32, room: usize) -> (Option<u32>, usize) {
+    /// Returns how much of the content the next chunk of a snapshot takes, as [`chunk_of`] does.
+    pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self {
-            Self::Object(object) => object.piece(from, room),
-            _ => piece_of(&self.shown_part().into_iter(), COPIED, from, room),
+            Self::Object(object) => object.chunk(from, room),
+            _ => chunk_of(&self.shown_part().into_iter(), COPIED, from, room),
         }
     }
 

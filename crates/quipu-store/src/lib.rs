@@ -62,7 +62,7 @@
 //!   `types/sequence.rs`, `types/chunk.rs`, `types/chunks.rs`: the elements of lists and streams, and their form in memory.
 //!   `types/position.rs`, `types/id.rs`: their places.
 //! - `types/ids.rs`, `counted.rs`: steps of counters that count once.
-//! - `snapshot.rs`: snapshots of the content, made in pieces. `keyspace/moves.rs`: keys that a snapshot must restart.
+//! - `snapshot.rs`: snapshots of the content, made in chunks. `keyspace/moves.rs`: keys that a snapshot must restart.
 //! - `lean.rs`, `types/either.rs`: sorts and iterators that compile to little code.
 //! - `script.rs`, `script/`: scripts in Lua.
 //! - `commands/`: one file per group of commands. `output.rs`: replies.

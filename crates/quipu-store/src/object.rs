@@ -338,10 +338,10 @@ impl Object {
     }
 }
 
-/// Returns how much of a key the next piece of a snapshot takes: the cells of all parts from `from` on, and everything else, which
+/// Returns how much of a key the next chunk of a snapshot takes: the cells of all parts from `from` on, and everything else, which
 /// has the size `rest`, with the first of them. Returns the end of these cells, or `None` if nothing follows, and the
 /// approximate size, which is about `room` bytes. There is at least one cell.
-pub(crate) fn piece_of<'a>(
+pub(crate) fn chunk_of<'a>(
     parts: &(impl Iterator<Item = &'a dyn Part> + Clone),
     rest: usize,
     from: u32,
@@ -359,9 +359,9 @@ pub(crate) fn piece_of<'a>(
 
 /// Copies of the store.
 impl Object {
-    /// Returns how much of the object the next piece of a snapshot takes, as [`piece_of`] does.
-    pub(crate) fn piece(&self, from: u32, room: usize) -> (Option<u32>, usize) {
-        piece_of(&self.all_parts().map(|part| &**part), COPIED + self.scalar.size(), from, room)
+    /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
+    pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
+        chunk_of(&self.all_parts().map(|part| &**part), COPIED + self.scalar.size(), from, room)
     }
 
     /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
@@ -445,7 +445,7 @@ impl Object {
             }
         }
         if let Some(expired) = self.expired.take() {
-            // Pieces are made at different times, so all values are arranged anew.
+            // Chunks are made at different times, so all values are arranged anew.
             self.join(expired.content, seed);
             self.arrange(incarnations, seed);
         }

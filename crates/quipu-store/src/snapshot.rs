@@ -1,12 +1,12 @@
-//! Snapshots of the whole content, made in pieces while the store keeps working.
+//! Snapshots of the whole content, made in chunks while the store keeps working.
 //!
-//! A snapshot consists of a head and pieces. Pieces are taken at different times, so a key may already hold changes made
+//! A snapshot consists of a head and chunks. Chunks are taken at different times, so a key may already hold changes made
 //! after the head was taken. A restored store must therefore receive all frames after the head's version again, at
-//! least up to the version at which the last piece was taken. Until then its content does not match its version.
+//! least up to the version at which the last chunk was taken. Until then its content does not match its version.
 //! Applying a change twice is harmless if all later changes follow.
 //!
-//! A large key is copied by its cells, in several pieces. Its entries keep their cells, except when an expiry sets values aside or
-//! brings them back. The next piece then has the whole key, so that further moves cannot hold up the snapshot.
+//! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry sets values aside or
+//! brings them back. The next chunk then has the whole key, so that further moves cannot hold up the snapshot.
 
 mod merge;
 
@@ -22,13 +22,13 @@ use crate::times::Times;
 use crate::{FrameError, Store};
 pub use merge::LoadedSnapshot;
 
-/// The place at which a piece of a snapshot begins. The default is that of the first piece.
+/// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The cell of a key, and the cell from which its parts are still to be copied.
     cell: u32,
     part: u32,
-    /// The [number of moves](crate::keyspace::Moves::count) at the previous piece.
+    /// The [number of moves](crate::keyspace::Moves::count) at the previous chunk.
     moves: u64,
 }
 
@@ -52,21 +52,21 @@ struct Flushes<'a> {
 /// A part of the keys.
 #[derive(Serialize, Deserialize)]
 struct Piece<'a> {
-    /// The ids of the incarnations that changes in this piece refer to by index.
+    /// The ids of the incarnations that changes in this chunk refer to by index.
     ids: Vec<ReplicaId>,
-    /// True if the first key has further cells of the previous piece's last one.
+    /// True if the first key has further cells of the previous chunk's last one.
     continues: bool,
     #[serde(borrow)]
     keys: Vec<(&'a Bytes, Image<'a>)>,
 }
 
-/// The content that format 4 does not know, with the index of its key in the piece. It follows the piece, unless there is
+/// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk, unless there is
 /// none.
 type More<'a> = Vec<(usize, MoreImage<'a>)>;
 
 impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
-    /// the pieces.
+    /// the chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
         let head = Head { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
         let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
@@ -81,19 +81,19 @@ impl Store {
         self.decisions.extend_head(head, self.format)
     }
 
-    /// Returns a piece of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next piece
-    /// begins, or `None` after the last piece.
-    pub fn snapshot_piece(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
+    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next chunk
+    /// begins, or `None` after the last chunk.
+    pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
         let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
         let is_moved = from.part > 0 && self.keys.moves.has_since(from.cell, from.moves);
         let (mut cell, mut part) = (from.cell, if is_moved { 0 } else { from.part });
-        // The previous piece's last key may have been removed meanwhile.
+        // The previous chunk's last key may have been removed meanwhile.
         let continues = part > 0 && self.keys.at(cell).is_some();
         let (mut size, mut contents) = (0, Vec::new());
         while cell < end && size < limit {
             if let Some((name, content)) = self.keys.at(cell) {
                 let room = if is_moved && cell == from.cell { usize::MAX } else { limit - size };
-                let (until, taken) = content.piece(part, room);
+                let (until, taken) = content.chunk(part, room);
                 size += name.len() + taken;
                 contents.push((name, content, part..until.unwrap_or(u32::MAX)));
                 if let Some(until) = until {
@@ -104,8 +104,8 @@ impl Store {
             (cell, part) = (cell + 1, 0);
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
-        let piece = Piece { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
-        let mut bytes = postcard::to_allocvec(&piece).expect("a piece has no part that cannot be encoded");
+        let chunk = Piece { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
+        let mut bytes = postcard::to_allocvec(&chunk).expect("a piece has no part that cannot be encoded");
         let more = contents.iter().enumerate();
         let more: More<'_> = more
             .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
@@ -142,29 +142,29 @@ impl Store {
         Ok(store)
     }
 
-    /// Adds a piece of the snapshot that this store was restored from.
+    /// Adds a chunk of the snapshot that this store was restored from.
     ///
     /// # Errors
-    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_piece`]. The content is then unchanged.
-    pub fn add_piece(&mut self, piece: &[u8]) -> Result<(), FrameError> {
+    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
+    pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
-        let (piece, more) = postcard::take_from_bytes::<Piece<'_>>(piece).map_err(|_| damaged)?;
+        let (chunk, more) = postcard::take_from_bytes::<Piece<'_>>(chunk).map_err(|_| damaged)?;
         let more: More<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
-        if !self.incarnations.has_room_for(&piece.ids) {
+        if !self.incarnations.has_room_for(&chunk.ids) {
             return Err(damaged);
         }
-        let names: Vec<_> = piece.ids.iter().map(|id| self.incarnations.index_of(*id)).collect();
+        let names: Vec<_> = chunk.ids.iter().map(|id| self.incarnations.index_of(*id)).collect();
         // An index that is out of range can only come from damaged bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
             Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
         };
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
-        for (index, (key, snapshot)) in piece.keys.into_iter().enumerate() {
+        for (index, (key, snapshot)) in chunk.keys.into_iter().enumerate() {
             let more = more.next_if(|(at, _)| *at == index).map(|(_, more)| more);
             self.keys.restore(key, |object| {
-                if index > 0 || !piece.continues {
+                if index > 0 || !chunk.continues {
                     *object = Object::default();
                 }
                 object.restore(snapshot, more, &name, (&self.incarnations, seed));

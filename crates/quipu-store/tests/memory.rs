@@ -139,7 +139,7 @@ fn large_sorted_sets_take_half_the_memory_of_redis() {
 }
 
 #[test]
-fn a_piece_of_a_snapshot_takes_memory_for_itself_alone() {
+fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
     const MEMBERS: usize = 20_000;
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     for (command, what) in [
@@ -157,14 +157,14 @@ fn a_piece_of_a_snapshot_takes_memory_for_itself_alone() {
             store.execute(&args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
-        let (mut from, mut pieces) = (Some(Cursor::default()), 0);
+        let (mut from, mut chunks) = (Some(Cursor::default()), 0);
         while let Some(at) = from {
             let before = ALLOCATOR.total_allocated();
-            from = store.snapshot_piece(at, 1000).1;
+            from = store.snapshot_chunk(at, 1000).1;
             let taken = ALLOCATOR.total_allocated() - before;
-            assert!(taken < 50_000, "{command}: piece {pieces} took {taken} bytes");
-            pieces += 1;
+            assert!(taken < 50_000, "{command}: piece {chunks} took {taken} bytes");
+            chunks += 1;
         }
-        assert!(pieces > MEMBERS / 200, "{command}: {pieces} pieces");
+        assert!(chunks > MEMBERS / 200, "{command}: {chunks} pieces");
     }
 }

@@ -249,7 +249,7 @@ fn open(me: ReplicaId, seed: u64, log: &mut MemoryLog, recovered: Vec<Record>) -
         cluster: Some(NonZeroU64::MIN),
         snapshot_after: u64::MAX,
         snapshot_every: 0,
-        piece: MESSAGE,
+        chunk: MESSAGE,
         format: FORMAT,
     };
     Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, seed)

@@ -107,7 +107,7 @@ pub struct Import {
     database: u64,
     /// True while the server holds the TTLs that it receives.
     is_replaying: bool,
-    /// True if the server has the first piece of the current key.
+    /// True if the server has the first chunk of the current key.
     has_begun: bool,
     /// The numbers of keys that were evicted before.
     pub(super) evicted: Evicted,
@@ -237,9 +237,9 @@ impl Import {
     /// Imports a part of an RDB file of a version.
     pub(super) fn add(&mut self, item: Item, version: u32) -> Result<(), ImportError> {
         match item {
-            Item::Value(piece) if !self.takes(&piece.key) => Ok(()),
-            Item::Value(piece) if piece.continues => self.add_more(&piece, version),
-            Item::Value(piece) => self.add_key(piece, version),
+            Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
+            Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
+            Item::Value(chunk) => self.add_key(chunk, version),
             Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Sent::Library),
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
@@ -251,27 +251,27 @@ impl Import {
         }
     }
 
-    fn add_key(&mut self, piece: Piece, version: u32) -> Result<(), ImportError> {
+    fn add_key(&mut self, chunk: Piece, version: u32) -> Result<(), ImportError> {
         self.has_begun = false;
-        if !self.is_replaying && piece.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
+        if !self.is_replaying && chunk.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
             self.summary.expired += 1;
             return Ok(());
         }
-        if !self.has_database(piece.database, &piece.key) {
+        if !self.has_database(chunk.database, &chunk.key) {
             return Ok(());
         }
-        for (lacks, reason) in [(piece.has_field_expiries, FIELD_TTLS), (piece.has_producers, PRODUCER_IDS)] {
+        for (lacks, reason) in [(chunk.has_field_expiries, FIELD_TTLS), (chunk.has_producers, PRODUCER_IDS)] {
             if lacks {
-                self.leave_out(reason, &piece.key);
+                self.leave_out(reason, &chunk.key);
             }
         }
         // 0 stands for no expiry.
-        let expiry = piece.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
-        let dump = seal_dump(piece.content, u16::try_from(version).unwrap_or(u16::MAX));
-        let args: [&[u8]; 6] = [b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
+        let expiry = chunk.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
+        let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
+        let args: [&[u8]; 6] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
         let args = &args[..if self.replaces { 6 } else { 5 }];
-        self.send_to(piece.database, args, Sent::Key(piece.key.clone()))?;
-        if piece.has_more {
+        self.send_to(chunk.database, args, Sent::Key(chunk.key.clone()))?;
+        if chunk.has_more {
             self.finish()?;
             self.has_begun = !matches!(self.latest, Reply::Error(_));
         }
@@ -279,7 +279,7 @@ impl Import {
     }
 
     /// Adds elements to a collection.
-    fn add_more(&mut self, piece: &Piece, version: u32) -> Result<(), ImportError> {
+    fn add_more(&mut self, chunk: &Piece, version: u32) -> Result<(), ImportError> {
         if !self.has_begun {
             return Ok(());
         }
@@ -293,25 +293,25 @@ impl Import {
         };
         // The source of a replay removes expired fields itself.
         let now = if self.is_replaying { 0 } else { clock::wall() };
-        let (command, args) = match Value::read(&piece.content, version, now) {
+        let (command, args) = match Value::read(&chunk.content, version, now) {
             Some(Value::List(args)) => ("RPUSH", args),
             Some(Value::Set(args)) => ("SADD", args),
             Some(Value::Hash(args)) => ("HSET", args),
             Some(Value::Scores(members, scores)) => ("ZADD", pairs(&members, &scores)),
             _ => {
-                self.leave_out("a part is damaged", &piece.key);
+                self.leave_out("a part is damaged", &chunk.key);
                 return Ok(());
             }
         };
         if !args.is_empty() {
-            let args: Vec<&[u8]> = [command.as_bytes(), &piece.key].into_iter().chain(args.iter()).collect();
-            self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
+            let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
+            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
         }
-        if let Some(expiry) = piece.expiry.filter(|_| !self.is_replaying) {
-            // If the key has expired meanwhile, this piece has created it again without a TTL.
+        if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
+            // If the key has expired meanwhile, this chunk has created it again without a TTL.
             let expiry = expiry.to_string();
-            let args: [&[u8]; 3] = [b"PEXPIREAT", &piece.key, expiry.as_bytes()];
-            self.send_to(piece.database, &args, Sent::More(piece.key.clone()))?;
+            let args: [&[u8]; 3] = [b"PEXPIREAT", &chunk.key, expiry.as_bytes()];
+            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
         }
         Ok(())
     }

@@ -20,10 +20,10 @@ use crate::shard::Handle;
 /// The name of the file in the data directory.
 pub(crate) const NAME: &str = "dump.rdb";
 
-/// Size of the pieces in which the content is written; clients are served between them.
-const PIECE: usize = 128 << 10;
+/// Size of the chunks in which the content is written; clients are served between them.
+const CHUNK: usize = 128 << 10;
 
-/// Most pieces that wait for the disk.
+/// Most chunks that wait for the disk.
 const WAITING: usize = 8;
 
 /// Bytes after which the file is synced. One long sync at its end would hold up those of the log.
@@ -91,17 +91,17 @@ pub(crate) async fn save_all(server: Rc<Handle>) {
 }
 
 async fn save(server: &Handle, directory: PathBuf) -> io::Result<()> {
-    let (sender, pieces) = sync_channel(WAITING);
-    let file = spawn_blocking(move || write(&directory, &pieces));
+    let (sender, chunks) = sync_channel(WAITING);
+    let file = spawn_blocking(move || write(&directory, &chunks));
     loop {
-        let piece = server.borrow_mut().site.store.save_piece(PIECE);
-        let Some(mut piece) = piece else {
+        let chunk = server.borrow_mut().site.store.save_chunk(CHUNK);
+        let Some(mut chunk) = chunk else {
             return Err(io::Error::other("the data was replaced by a snapshot from another site"));
         };
-        let is_last = piece.1;
-        while let Err(error) = sender.try_send(piece) {
+        let is_last = chunk.1;
+        while let Err(error) = sender.try_send(chunk) {
             match error {
-                TrySendError::Full(same) => piece = same,
+                TrySendError::Full(same) => chunk = same,
                 TrySendError::Disconnected(_) => {
                     server.borrow_mut().site.store.end_save();
                     return file.await?;
@@ -116,10 +116,10 @@ async fn save(server: &Handle, directory: PathBuf) -> io::Result<()> {
     }
 }
 
-/// Writes a file from its pieces. The old one stays until the new one is complete.
-fn write(directory: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+/// Writes a file from its chunks. The old one stays until the new one is complete.
+fn write(directory: &Path, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let unfinished = directory.join(format!("{NAME}-unfinished"));
-    let written = write_to(&unfinished, pieces).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
+    let written = write_to(&unfinished, chunks).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
         // It would keep a full disk full. The first error is the one to report.
         let _ = fs::remove_file(&unfinished);
@@ -127,17 +127,17 @@ fn write(directory: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()>
     written.and_then(|()| File::open(directory)?.sync_all())
 }
 
-fn write_to(path: &Path, pieces: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
+fn write_to(path: &Path, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let file = File::create(path)?;
     let (mut writer, mut unsynced) = (Writer::new(BufWriter::new(&file))?, 0);
     loop {
         // The server can end before the file does.
-        let (piece, is_last) = pieces.recv().map_err(|_| io::ErrorKind::Interrupted)?;
-        writer.add(&piece)?;
+        let (chunk, is_last) = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;
+        writer.add(&chunk)?;
         if is_last {
             return writer.finish()?.into_inner()?.sync_all();
         }
-        unsynced += piece.len();
+        unsynced += chunk.len();
         if unsynced >= SYNC_AFTER {
             file.sync_data()?;
             unsynced = 0;

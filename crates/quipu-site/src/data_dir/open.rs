@@ -175,7 +175,7 @@ fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Re
             _ => return Err(damaged()),
         };
         if let Some(store) = &mut store {
-            store.add_piece(part).map_err(|_| damaged())?;
+            store.add_chunk(part).map_err(|_| damaged())?;
         } else {
             store = Some(Store::restore(me, seed, part).map_err(|error| match error {
                 FrameError::Version(_) => OpenError::Unreadable(name.to_owned(), error),

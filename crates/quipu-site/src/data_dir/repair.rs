@@ -133,7 +133,7 @@ impl<F: Files> Repair<'_, F> {
             progress(&file_name("copy", snapshot));
             let is_whole = self.read_snapshot(snapshot, |part| match &mut store {
                 None => store = Store::restore(me, seed, part).ok(),
-                Some(store) => _ = store.add_piece(part),
+                Some(store) => _ = store.add_chunk(part),
             })?;
             self.done.lacks_snapshot |= !is_whole;
         }
@@ -169,7 +169,7 @@ impl<F: Files> Repair<'_, F> {
             snapshot_after: u64::MAX,
             snapshot_every: 0,
             format: store.format(),
-            piece: PIECE,
+            chunk: CHUNK,
         };
         let mut site =
             Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, seed);
@@ -220,8 +220,8 @@ impl<F: Files> Repair<'_, F> {
     }
 }
 
-/// Size of the pieces of a snapshot, in bytes.
-const PIECE: usize = 256 << 10;
+/// Size of the chunks of a snapshot, in bytes.
+const CHUNK: usize = 256 << 10;
 
 /// Saves a store as the only content of a directory.
 fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
@@ -232,8 +232,8 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     keeper.add_part(&store.snapshot_head());
     let mut from = Some(Cursor::default());
     while let Some(place) = from {
-        let (piece, next) = store.snapshot_piece(place, PIECE);
-        keeper.add_part(&piece);
+        let (chunk, next) = store.snapshot_chunk(place, CHUNK);
+        keeper.add_part(&chunk);
         from = next;
     }
     keeper.end_snapshot(0).ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;

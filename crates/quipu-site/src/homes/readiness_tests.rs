@@ -43,7 +43,7 @@ impl Running {
             cluster: Some(NonZeroU64::MIN),
             snapshot_after: u64::MAX,
             snapshot_every: 0,
-            piece: 100,
+            chunk: 100,
             format: FORMAT,
         };
         let opened = Opened { store: store(name, 2, frames), waiting: Waiting::default(), last_snapshot: 0 };

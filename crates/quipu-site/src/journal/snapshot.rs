@@ -171,9 +171,9 @@ impl Site {
                 let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
                 journal.loading = Some(Box::new(store));
             }
-            Message::SnapshotPiece(piece) => {
+            Message::SnapshotChunk(chunk) => {
                 let store = journal.loading.as_mut().ok_or(DAMAGED)?;
-                store.add_piece(piece).map_err(|error| error.to_string())?;
+                store.add_chunk(chunk).map_err(|error| error.to_string())?;
             }
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| DAMAGED)?;
@@ -238,7 +238,7 @@ impl Site {
     /// Writes the next part of the snapshot.
     pub(super) fn go_on_saving(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
-        let (cluster, limit) = (self.cluster(), self.settings.piece);
+        let (cluster, limit) = (self.cluster(), self.settings.chunk);
         let Some(journal) = &mut self.journal else { return };
         let Some(saving) = &mut journal.saving else { return };
         if saving.step == Step::Ends {
@@ -259,8 +259,8 @@ impl Site {
                 Step::Piece(Cursor::default()),
             ),
             Step::Piece(from) => {
-                let (piece, next) = self.store.snapshot_piece(from, limit);
-                (Message::SnapshotPiece(Bytes::new(&piece)).encode(), next.map_or(Step::End, Step::Piece))
+                let (chunk, next) = self.store.snapshot_chunk(from, limit);
+                (Message::SnapshotChunk(Bytes::new(&chunk)).encode(), next.map_or(Step::End, Step::Piece))
             }
             Step::End => {
                 let version = wire::encode(&self.store.version());

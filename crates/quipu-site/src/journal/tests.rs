@@ -19,7 +19,7 @@ fn site(name: &str, cluster: u64) -> Site {
         cluster: NonZeroU64::new(cluster),
         snapshot_after: u64::MAX,
         snapshot_every: 0,
-        piece: 100,
+        chunk: 100,
         format: FORMAT,
     };
     Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, cluster)

@@ -88,7 +88,7 @@ impl Process {
                 self.snapshot = Some((self.writer.end(), Some(Cursor::default())));
             }
             Some((position, Some(from))) => {
-                let (part, next) = self.store.snapshot_piece(from, 20);
+                let (part, next) = self.store.snapshot_chunk(from, 20);
                 self.keeper.add_part(&part);
                 self.snapshot = Some((position, next));
             }

@@ -66,5 +66,5 @@ impl World {
 
 fn is_of_snapshot(message: &[u8]) -> bool {
     let message = Message::decode(message);
-    matches!(message, Some(Message::SnapshotHead(_) | Message::SnapshotPiece(_) | Message::SnapshotEnd(_)))
+    matches!(message, Some(Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_)))
 }

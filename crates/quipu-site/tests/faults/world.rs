@@ -17,8 +17,8 @@ use crate::journal::Journal;
 use crate::misdeeds::Misdeed;
 use crate::stock::Trade;
 
-/// Size of the pieces of a snapshot, small enough for changes between them.
-const PIECE: usize = 100;
+/// Size of the chunks of a snapshot, small enough for changes between them.
+const CHUNK: usize = 100;
 
 /// Bytes of frames that a site remembers for a flush. What is on its way can be more, and is then read from the log. The log
 /// is not kept for a site that was forgotten.
@@ -200,7 +200,7 @@ impl World {
             cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_journal),
             snapshot_after: 25 * self.class.keeps as u64,
             snapshot_every: 0,
-            piece: PIECE,
+            chunk: CHUNK,
             format: self.places[at].format,
         };
         let mut site = Site::open(opened, settings, incarnation);
@@ -423,7 +423,7 @@ impl World {
         for other in 0..self.places.len() {
             if self.links.contains(&(at.min(other), at.max(other))) {
                 let name = NodeName::new(&self.places[other].name);
-                self.step(at, Input::Room(name, PIECE * 100));
+                self.step(at, Input::Room(name, CHUNK * 100));
             }
         }
         self.save_trade(at, 4);

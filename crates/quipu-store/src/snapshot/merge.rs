@@ -13,25 +13,25 @@ use crate::incarnations::{Incarnations, Sides};
 use crate::object::Object;
 use crate::{FrameError, RESERVED, Store};
 
-/// The approximate size of a piece, in bytes.
-const PIECE: usize = 1 << 20;
+/// The approximate size of a chunk, in bytes.
+const CHUNK: usize = 1 << 20;
 
 /// The encoded content of a store at one moment.
 pub struct LoadedSnapshot {
     head: Vec<u8>,
-    pieces: Vec<Vec<u8>>,
+    chunks: Vec<Vec<u8>>,
 }
 
 impl Store {
     /// Returns the whole content. Call [`Store::take_frames`] first.
     pub fn snapshot(&self) -> LoadedSnapshot {
-        let (mut pieces, mut next) = (Vec::new(), Some(Cursor::default()));
+        let (mut chunks, mut next) = (Vec::new(), Some(Cursor::default()));
         while let Some(from) = next {
-            let (piece, after) = self.snapshot_piece(from, PIECE);
-            pieces.push(piece);
+            let (chunk, after) = self.snapshot_chunk(from, CHUNK);
+            chunks.push(chunk);
             next = after;
         }
-        LoadedSnapshot { head: self.snapshot_head(), pieces }
+        LoadedSnapshot { head: self.snapshot_head(), chunks }
     }
 
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
@@ -45,8 +45,8 @@ impl Store {
         let sides = incarnations.merge(&other.incarnations).ok_or(FrameError::Malformed { at: 0 })?;
         // The dots of both stores then have the same indexes.
         other.incarnations = incarnations;
-        for piece in snapshot.pieces {
-            other.add_piece(&piece)?;
+        for chunk in snapshot.chunks {
+            other.add_chunk(&chunk)?;
         }
         self.incarnations = other.incarnations;
         self.write_format(other.format);

@@ -170,7 +170,7 @@ impl Store {
     /// Removes the hidden values of a key that were written since a time, and the expiries that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
         let Some(object) = self.object(key) else { return };
-        // An absent site could bring the older pieces back, without the newer sales.
+        // An absent site could bring the older chunks back, without the newer sales.
         if since > 0 && is_stock(object) {
             return;
         }

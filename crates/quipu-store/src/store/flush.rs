@@ -135,7 +135,7 @@ impl Store {
     }
 
     /// Returns how often one change has removed everything. Keys then have other positions in a
-    /// [snapshot](Store::snapshot_piece), which must begin again.
+    /// [snapshot](Store::snapshot_chunk), which must begin again.
     pub const fn flushes(&self) -> u64 {
         self.flushes
     }

@@ -179,9 +179,9 @@ mod tests {
         }
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(paris.changes.capacity() <= BUFFER, "the memory of the longest change is not kept");
-        // The frames after the head repeat changes that the piece already has. What the first patch refers to is gone.
+        // The frames after the head repeat changes that the chunk already has. What the first patch refers to is gone.
         let mut oslo = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &head).unwrap();
-        oslo.add_piece(&paris.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+        oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
         for frame in frames {
             assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
         }
@@ -203,7 +203,7 @@ mod tests {
         tokyo.take_frames().for_each(drop);
         let mut snapshot =
             Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.snapshot_head()).unwrap();
-        snapshot.add_piece(&tokyo.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+        snapshot.add_chunk(&tokyo.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
         assert_eq!(snapshot.receive(&patch), Ok(Receipt::Applied));
         assert_eq!(snapshot.missing(), [(b"k".to_vec(), "paris".into())]);
         snapshot.take_place_of(&mut paris);

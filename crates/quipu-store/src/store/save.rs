@@ -1,6 +1,6 @@
 //! Saving the content as an RDB file while it changes.
 //!
-//! The file shows the content of one moment. Keys are written in the order of their cells, in pieces, and clients are served between
+//! The file shows the content of one moment. Keys are written in the order of their cells, in chunks, and clients are served between
 //! them. Before a key changes that is not written yet, its value is. So a save needs memory only for the names of the keys that have
 //! changed meanwhile.
 
@@ -15,7 +15,7 @@ use crate::databases::{Places, key_at};
 use crate::expiries::NEVER;
 use crate::keyspace::Keyspace;
 
-/// The cost of skipping a key that is already written, in bytes of a piece's limit.
+/// The cost of skipping a key that is already written, in bytes of a chunk's limit.
 const SKIPPED: usize = 64;
 
 /// A save that has begun.
@@ -45,9 +45,9 @@ impl Store {
         self.save = Some(Box::new(Save { cell, end, done, bytes, places, database: None, removed: None }));
     }
 
-    /// Returns a piece of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
-    /// is no save. Skipped keys count towards the limit, so a piece can be shorter or empty.
-    pub fn save_piece(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
+    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
+    /// is no save. Skipped keys count towards the limit, so a chunk can be shorter or empty.
+    pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
         let mut save = self.save.take()?;
         let (keys, mut skipped) = (save.removed.take(), 0);
         while save.cell < save.end && save.bytes.len() + skipped < limit {
@@ -152,10 +152,10 @@ mod tests {
         let (mut reader, mut store) = (Reader::new(Input::new(file)).unwrap(), store("tokyo", 1));
         store.set_time(1_000_000);
         while let Some(item) = reader.next_item().unwrap() {
-            let Item::Value(piece) = item else { continue };
-            let (dump, expiry) = (seal_dump(piece.content, 10), piece.expiry.unwrap_or(0).to_string());
-            store.select(usize::try_from(piece.database).unwrap()).unwrap();
-            let reply = call(&mut store, &[b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
+            let Item::Value(chunk) = item else { continue };
+            let (dump, expiry) = (seal_dump(chunk.content, 10), chunk.expiry.unwrap_or(0).to_string());
+            store.select(usize::try_from(chunk.database).unwrap()).unwrap();
+            let reply = call(&mut store, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
             assert_eq!(reply, Reply::Status("OK".into()));
             store.select_all();
         }
@@ -190,8 +190,8 @@ mod tests {
             let before = shown(&mut paris);
             paris.begin_save();
             let mut writer = Writer::new(Vec::new()).unwrap();
-            while let Some((piece, is_last)) = paris.save_piece(rng.usize(1..400)) {
-                writer.add(&piece).unwrap();
+            while let Some((chunk, is_last)) = paris.save_chunk(rng.usize(1..400)) {
+                writer.add(&chunk).unwrap();
                 if is_last {
                     break;
                 }
@@ -206,15 +206,15 @@ mod tests {
     }
 
     #[test]
-    fn a_piece_skips_a_limited_number_of_keys() {
+    fn a_chunk_skips_a_limited_number_of_keys() {
         let mut paris = store("paris", 1);
         let write =
             |store: &mut Store, keys| (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")));
         write(&mut paris, 1000);
         paris.begin_save();
         write(&mut paris, 5000);
-        let pieces = std::iter::from_fn(|| paris.save_piece(100 * super::SKIPPED)).count();
-        assert!((10..=13).contains(&pieces), "{pieces} pieces");
+        let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
+        assert!((10..=13).contains(&chunks), "{chunks} pieces");
         assert!(!paris.take_remains().is_empty(), "the names of these keys are freed later");
     }
 }

@@ -60,7 +60,7 @@ mod tests {
         let frames: Vec<_> = paris.take_frames().collect();
         let mut next =
             Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &paris.snapshot_head()).unwrap();
-        assert_eq!(next.add_piece(&paris.snapshot_piece(Cursor::default(), 1000).0), Ok(()));
+        assert_eq!(next.add_chunk(&paris.snapshot_chunk(Cursor::default(), 1000).0), Ok(()));
         assert_eq!(next.receive(&frames[0].bytes), Ok(Receipt::Known));
         assert!(next.has(b"k") && next.check_starts().is_err());
     }

@@ -305,7 +305,7 @@ fn counters_show_what_their_history_says_and_sites_converge() {
 }
 
 #[test]
-fn a_snapshot_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
+fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
         (0..40).for_each(|_| _ = cluster.step());
@@ -318,8 +318,8 @@ fn a_snapshot_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
         let mut next = Some(Cursor::default());
         let mut log = Vec::new();
         while let Some(from) = next {
-            let (piece, after) = cluster.sites[0].store.snapshot_piece(from, 1);
-            snapshot.add_piece(&piece).unwrap();
+            let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
+            snapshot.add_chunk(&chunk).unwrap();
             next = after;
             for _ in 0..4 {
                 // Only site 0 makes changes and receives frames.
@@ -352,8 +352,8 @@ fn a_snapshot_made_piece_by_piece_is_right_after_the_frames_since_its_head() {
 }
 
 #[test]
-fn a_snapshot_of_large_keys_consists_of_small_pieces() {
-    const PIECE: usize = 10_000;
+fn a_snapshot_of_large_keys_consists_of_small_chunks() {
+    const CHUNK: usize = 10_000;
     let mut store = restart(&[], 1);
     store.write_format(FORMAT);
     for number in 0..2000 {
@@ -369,10 +369,10 @@ fn a_snapshot_of_large_keys_consists_of_small_pieces() {
     let mut snapshot = Store::restore(store.id(), 2, &store.snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
     while let Some(from) = next {
-        let (piece, after) = store.snapshot_piece(from, PIECE);
+        let (chunk, after) = store.snapshot_chunk(from, CHUNK);
         // A chunk of a list or a stream can have 4 KB.
-        assert!(piece.len() < PIECE * 3 / 2, "{} bytes", piece.len());
-        snapshot.add_piece(&piece).unwrap();
+        assert!(chunk.len() < CHUNK * 3 / 2, "{} bytes", chunk.len());
+        snapshot.add_chunk(&chunk).unwrap();
         next = after;
     }
     assert_eq!(snapshot.dump(), store.dump());

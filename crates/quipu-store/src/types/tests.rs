@@ -184,7 +184,7 @@ fn commands_for_all_types_know_a_new_one() {
 }
 
 #[test]
-fn snapshots_contain_a_new_type_in_pieces() {
+fn snapshots_contain_a_new_type_in_chunks() {
     let mut store = store("paris", 1);
     for number in 0..200 {
         say(&mut store, &format!("HSET h f{number} v"));
@@ -195,13 +195,13 @@ fn snapshots_contain_a_new_type_in_pieces() {
     _ = store.take_frames().count();
     let mut snapshot =
         Store::restore(ReplicaId::new(NodeName::new("tokyo"), 1), 3, &store.snapshot_head()).unwrap();
-    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
+    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
-        let (piece, after) = store.snapshot_piece(from, 1000);
-        snapshot.add_piece(&piece).unwrap();
-        assert!(snapshot.add_piece(&piece[..piece.len() - 1]).is_err());
-        (next, pieces) = (after, pieces + 1);
+        let (chunk, after) = store.snapshot_chunk(from, 1000);
+        snapshot.add_chunk(&chunk).unwrap();
+        assert!(snapshot.add_chunk(&chunk[..chunk.len() - 1]).is_err());
+        (next, chunks) = (after, chunks + 1);
     }
-    assert!(pieces > 10);
+    assert!(chunks > 10);
     assert_eq!(snapshot.dump(), store.dump());
 }

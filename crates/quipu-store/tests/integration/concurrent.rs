@@ -325,8 +325,8 @@ fn time_of_a_set(both: bool) -> Duration {
     sites.call(1, &format!("SADD {} {members}", if both { "s" } else { "other" }));
     let start = Instant::now();
     sites.heal();
-    let (piece, next) = sites.stores[0].snapshot_piece(Cursor::default(), usize::MAX);
-    assert!(piece.len() > 5_000 && next.is_none());
+    let (chunk, next) = sites.stores[0].snapshot_chunk(Cursor::default(), usize::MAX);
+    assert!(chunk.len() > 5_000 && next.is_none());
     sites.call(0, &format!("SADD s {members}"));
     sites.call(1, "DEL s");
     sites.heal();

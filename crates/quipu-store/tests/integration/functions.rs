@@ -47,7 +47,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     assert_eq!(call(&mut paris, &["FCALL", "f", "0"]), bulk("two"));
     let mut snapshot =
         Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &paris.snapshot_head()).unwrap();
-    snapshot.add_piece(&paris.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+    snapshot.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
     assert_eq!((call(&mut snapshot, &["FCALL", "f", "0"]), snapshot.len()), (bulk("two"), 0));
     call(&mut paris, &["FUNCTION", "FLUSH"]);
     exchange(&mut paris, &mut tokyo);

@@ -31,13 +31,13 @@ fn say(store: &mut Store, line: &str) -> Reply {
 fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
     let (mut reader, mut keys) = (Reader::new(Input::new(file)).unwrap(), Vec::new());
     while let Some(item) = reader.next_item().unwrap() {
-        let Item::Value(piece) = item else { continue };
-        let database = usize::try_from(piece.database).unwrap();
-        let expiry = piece.expiry.unwrap_or(0).to_string();
-        let dump = seal_dump(piece.content, u16::try_from(reader.version()).unwrap());
+        let Item::Value(chunk) = item else { continue };
+        let database = usize::try_from(chunk.database).unwrap();
+        let expiry = chunk.expiry.unwrap_or(0).to_string();
+        let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap());
         store.select(database).unwrap();
-        let reply = call(store, &[b"RESTORE", &piece.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
-        let key = String::from_utf8(piece.key).unwrap();
+        let reply = call(store, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
+        let key = String::from_utf8(chunk.key).unwrap();
         assert_eq!(reply, Reply::Status("OK".into()), "{key}");
         keys.push((database, key));
     }

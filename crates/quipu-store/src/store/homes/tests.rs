@@ -88,7 +88,7 @@ fn from_snapshot(store: &mut Store) -> Store {
     store.take_frames().for_each(drop);
     let me = ReplicaId::new(store.id().node, store.id().incarnation + 100);
     let mut next = Store::restore(me, 7, &store.snapshot_head()).unwrap();
-    next.add_piece(&store.snapshot_piece(crate::Cursor::default(), usize::MAX).0).unwrap();
+    next.add_chunk(&store.snapshot_chunk(crate::Cursor::default(), usize::MAX).0).unwrap();
     next
 }
 

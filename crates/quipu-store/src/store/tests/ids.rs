@@ -101,13 +101,13 @@ fn snapshots_have_the_ids_and_the_steps_that_do_not_count() {
     heal(&mut sites);
     let head = sites[0].snapshot_head();
     let mut snapshot = Store::restore(ReplicaId::new(NodeName::new("c"), 3), 7, &head).unwrap();
-    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
+    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
-        let (piece, after) = sites[0].snapshot_piece(from, 1000);
-        snapshot.add_piece(&piece).unwrap();
-        (next, pieces) = (after, pieces + 1);
+        let (chunk, after) = sites[0].snapshot_chunk(from, 1000);
+        snapshot.add_chunk(&chunk).unwrap();
+        (next, chunks) = (after, chunks + 1);
     }
-    assert!(pieces > 5);
+    assert!(chunks > 5);
     assert_eq!(snapshot.dump(), sites[0].dump());
     assert_eq!(say(&mut snapshot, "QUIPU.INCRBY k 1 ID 150"), Reply::Integer(200));
 }

@@ -6,7 +6,7 @@ use super::*;
 fn copy_of(store: &Store) -> Store {
     let mut snapshot =
         Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.snapshot_head()).unwrap();
-    snapshot.add_piece(&store.snapshot_piece(Cursor::default(), usize::MAX).0).unwrap();
+    snapshot.add_chunk(&store.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
     snapshot
 }
 

@@ -78,8 +78,8 @@ impl Cluster {
         let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
-            let (piece, after) = source.snapshot_piece(from, limit);
-            snapshot.add_piece(&piece).unwrap();
+            let (chunk, after) = source.snapshot_chunk(from, limit);
+            snapshot.add_chunk(&chunk).unwrap();
             next = after;
         }
         snapshot

@@ -163,8 +163,8 @@ fn a_list_does_what_a_vec_does() {
         let mut snapshot = Store::restore(other.id(), 7, &pair.store.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
-            let (piece, after) = pair.store.snapshot_piece(from, 1000);
-            snapshot.add_piece(&piece).unwrap();
+            let (chunk, after) = pair.store.snapshot_chunk(from, 1000);
+            snapshot.add_chunk(&chunk).unwrap();
             next = after;
         }
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");

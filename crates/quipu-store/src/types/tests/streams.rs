@@ -48,7 +48,7 @@ struct Site {
     /// The frames of each site that this one has.
     received: [usize; 3],
     reader: Reader,
-    /// A snapshot that is being made, the position in the log of its beginning, and the position of its next piece.
+    /// A snapshot that is being made, the position in the log of its beginning, and the position of its next chunk.
     snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     incarnations: u64,
 }
@@ -157,7 +157,7 @@ impl Cluster {
         true
     }
 
-    /// Makes the next piece of a snapshot.
+    /// Makes the next chunk of a snapshot.
     fn snapshot(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
@@ -165,8 +165,8 @@ impl Cluster {
             (vec![site.store.snapshot_head()], site.log.len(), Some(Cursor::default()))
         });
         if let Some(from) = *next {
-            let (piece, after) = site.store.snapshot_piece(from, 1);
-            snapshot.push(piece);
+            let (chunk, after) = site.store.snapshot_chunk(from, 1);
+            snapshot.push(chunk);
             *next = after;
         }
     }
@@ -179,7 +179,7 @@ impl Cluster {
         site.incarnations += 1;
         let me = ReplicaId::new(site.store.id().node, site.incarnations);
         let mut new = Store::restore(me, 7, &snapshot[0]).unwrap();
-        snapshot[1..].iter().for_each(|piece| new.add_piece(piece).unwrap());
+        snapshot[1..].iter().for_each(|chunk| new.add_chunk(chunk).unwrap());
         for frame in &site.log[begin..] {
             assert_eq!(new.receive(frame), Ok(Receipt::Applied));
         }
@@ -255,16 +255,16 @@ fn damaged_snapshots_do_no_harm() {
         say(&mut store, "XREADGROUP GROUP g c COUNT 1 STREAMS x >");
     }
     store.take_frames().for_each(drop);
-    let (head, (piece, _)) = (store.snapshot_head(), store.snapshot_piece(Cursor::default(), 1 << 20));
+    let (head, (chunk, _)) = (store.snapshot_head(), store.snapshot_chunk(Cursor::default(), 1 << 20));
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
-        let mut damaged = piece.clone();
+        let mut damaged = chunk.clone();
         for _ in 0..rng.usize(1..4) {
             let at = rng.usize(..damaged.len());
             damaged[at] = rng.u8(..);
         }
         let mut snapshot = Store::restore(store.id(), 7, &head).unwrap();
-        if snapshot.add_piece(&damaged).is_ok() {
+        if snapshot.add_chunk(&damaged).is_ok() {
             for line in [
                 "XRANGE x - +",
                 "XREAD STREAMS x 0",

@@ -174,8 +174,8 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
     let mut snapshot = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
     let mut next = Some(Cursor::default());
     while let Some(from) = next {
-        let (piece, after) = sites.stores[0].snapshot_piece(from, 1);
-        snapshot.add_piece(&piece).unwrap();
+        let (chunk, after) = sites.stores[0].snapshot_chunk(from, 1);
+        snapshot.add_chunk(&chunk).unwrap();
         next = after;
     }
     sites.on_the_way[1].extend(frames.into_iter().map(|frame| frame.bytes));
@@ -190,8 +190,8 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
     assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k2"))), ["8", "8"]);
 }
 
-/// Copies a key in which the other site's old values come after newer ones. After `before` pieces, an expiry of that site sets them
-/// aside, and after the snapshot it is prolonged. Returns the source and its snapshot, unless the snapshot has fewer pieces.
+/// Copies a key in which the other site's old values come after newer ones. After `before` chunks, an expiry of that site sets them
+/// aside, and after the snapshot it is prolonged. Returns the source and its snapshot, unless the snapshot has fewer chunks.
 fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let mut sites = Sites::of(FORMAT);
     sites.stores[0].set_time(BEGIN + 10_000);
@@ -209,16 +209,16 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let (source, me) = (&mut sites.stores[0], ReplicaId::new(NodeName::new("c"), 1));
     receive(source, &old);
     let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).expect("the head is whole");
-    let (mut next, mut pieces) = (Some(Cursor::default()), 0);
+    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
     while let Some(from) = next {
-        if pieces == before {
+        if chunks == before {
             receive(source, &expire);
         }
-        let (piece, after) = source.snapshot_piece(from, 5000);
-        assert_eq!(snapshot.add_piece(&piece), Ok(()));
-        (next, pieces) = (after, pieces + 1);
+        let (chunk, after) = source.snapshot_chunk(from, 5000);
+        assert_eq!(snapshot.add_chunk(&chunk), Ok(()));
+        (next, chunks) = (after, chunks + 1);
     }
-    if pieces <= before {
+    if chunks <= before {
         return None;
     }
     receive(source, &persist);
@@ -229,7 +229,7 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
 }
 
 #[test]
-fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_pieces() {
+fn a_snapshot_misses_nothing_if_values_are_set_aside_between_its_chunks() {
     for (add, count) in [
         ("SADD k #", "SCARD k"),
         ("HSET k # v", "HLEN k"),

@@ -221,7 +221,7 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     sites.heal();
     let (id, source) = (ReplicaId::new(NodeName::new("c"), 1), &sites.stores[0]);
     let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
-    absent.add_piece(&source.snapshot_piece(Cursor::default(), 1000).0).unwrap();
+    absent.add_chunk(&source.snapshot_chunk(Cursor::default(), 1000).0).unwrap();
     absent.execute(&[b"PERSIST", b"k"], &mut Replies::default());
     sites.stores[1].set_time(BEGIN + 2000);
     sites.call(1, "QUIPU.STOCK TAKE k 5");
