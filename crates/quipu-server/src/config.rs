@@ -9,9 +9,9 @@ use std::str::FromStr;
 use quipu_store::Policy;
 
 use crate::http::Http;
-use crate::journal::SharedLog;
 use crate::ranges::Holding;
 use crate::reports::Level;
+use crate::shared_log::SharedLog;
 use crate::tls::Tls;
 
 /// Settings of a server.

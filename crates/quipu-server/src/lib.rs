@@ -58,7 +58,7 @@
 //!   `tracking.rs`: `CLIENT TRACKING`.
 //! - `http/`: JSON over HTTP.
 //! - `homes.rs`: commands that another site runs. `home_watch.rs`: the state of homes, for the operator. `queues.rs`: the keys that
-//!   clients wait for. `ranges/`: keys that are spread over servers. `journal/`: the shared log in NATS.
+//!   clients wait for. `ranges/`: keys that are spread over servers. `shared_log/`: the shared log in NATS.
 //! - `log.rs`, `disk.rs`, `housekeeping.rs`: the log, the thread that writes it, and the one that makes snapshots.
 //!   `recovery.rs`, `files.rs`: the start from the data directory, and its files.
 //! - `link.rs`, `hello.rs`, `transfer.rs`: links between sites. `reports.rs`: their problems, and those
@@ -94,7 +94,6 @@ mod homes;
 mod housekeeping;
 mod http;
 mod info;
-mod journal;
 mod latency;
 mod limits;
 mod link;
@@ -114,6 +113,7 @@ mod script;
 mod server;
 mod session;
 mod shard;
+mod shared_log;
 mod small_map;
 mod start;
 mod stats;
@@ -142,7 +142,6 @@ use tokio::time::MissedTickBehavior;
 
 pub use config::{Config, Earlier, Former, Fsync, SettingsFile, WriteSettings, size};
 pub use http::{Http, serve_router};
-pub use journal::SharedLog;
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Policy};
 pub use ranges::{Holding, Range, numbers, slot};
@@ -151,6 +150,7 @@ pub use reports::Level;
 use reports::Reports;
 use server::Server;
 use shard::Handle;
+pub use shared_log::SharedLog;
 use tasks::{essential, spawn};
 pub use tls::{Need, Tls, connect, unreadable};
 
@@ -408,7 +408,7 @@ fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>)
     spawn(essential(tick_all(Rc::clone(server))));
     spawn(essential(eviction::make_room(Rc::clone(server))));
     spawn(essential(moving::save_all(Rc::clone(server))));
-    spawn(essential(journal::serve(Rc::clone(server))));
+    spawn(essential(shared_log::serve(Rc::clone(server))));
     spawn(essential(link::dial_all(Rc::clone(server), addresses)));
 }
 

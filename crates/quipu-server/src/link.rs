@@ -39,10 +39,10 @@ use tokio_rustls::rustls;
 use crate::clock::instant;
 use crate::config::Config;
 use crate::hello::{COMMAND, proof};
-use crate::journal::{self, SharedLog};
 use crate::resp::Writer;
 use crate::script;
 use crate::shard::Handle;
+use crate::shared_log::{self, SharedLog};
 use crate::stream::{ReadEnd, Session, WriteEnd, encrypted, plain};
 use crate::tls::{Need, name_of};
 use crate::transfer::{SILENCE, frame, patiently, receive, send};
@@ -67,7 +67,7 @@ const REPORT_EVERY: Duration = Duration::from_millis(100);
 pub(crate) enum Way {
     /// A connection between the sites, which may be encrypted.
     Socket(Option<Session>),
-    /// The connections of both sites to the engine of the journal. They are as safe as the operator has made them.
+    /// The connections of both sites to the engine of the shared log. They are as safe as the operator has made them.
     Log,
 }
 
@@ -134,7 +134,7 @@ async fn dial(server: Rc<Handle>, address: &str) -> io::Result<()> {
     let ours = server.borrow_mut().site.hello(fastrand::u128(..), Vec::new());
     let on_log = SharedLog::parse(address);
     if let Some((site, _)) = on_log.filter(|_| server.borrow().config.log.is_some()) {
-        let (reader, writer) = journal::dial(&server, site, ours.encode()).await?;
+        let (reader, writer) = shared_log::dial(&server, site, ours.encode()).await?;
         return greet(server, address, (reader, writer), Way::Log, &ours).await;
     }
     let (reader, mut writer) = connect(&server, on_log.map_or(address, |(_, direct)| direct)).await?;

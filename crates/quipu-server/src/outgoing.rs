@@ -192,7 +192,7 @@ impl Server {
             durable.done = durable.done.min(self.log.synced());
         }
         if self.config.fsync == Fsync::Log {
-            let known = self.site.known_to_journal();
+            let known = self.site.known_to_shared_log();
             durable.is_stuck |= known.is_none();
             durable.done = durable.done.min(known.unwrap_or(0));
         }

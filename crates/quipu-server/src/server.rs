@@ -291,7 +291,7 @@ impl Server {
             }
             // The receiver lives as long as the server.
             Effect::Dial(address) => _ = self.dials.send(address),
-            Effect::Journal(ask) => _ = self.asks.send(ask),
+            Effect::SharedLog(ask) => _ = self.asks.send(ask),
             Effect::Snapshot(SnapshotStep::Begin) => {
                 self.log.disk().keep(Chore::BeginSnapshot);
                 self.changed.notify_one();
@@ -326,7 +326,7 @@ impl Server {
     pub(crate) fn refusal(&self, writes: bool, grows: bool) -> Option<String> {
         let refusal = self.site.refusal(grows);
         let refuses_writes =
-            || self.log.disk().has_problem() || self.lacks_journal() || self.site.only_reads();
+            || self.log.disk().has_problem() || self.lacks_shared_log() || self.site.only_reads();
         if refusal.is_none() && !(writes && refuses_writes()) {
             return None;
         }
@@ -351,7 +351,7 @@ impl Server {
             None if self.site.only_reads() => {
                 Some("READONLY You can't write against a read only replica.".to_owned())
             }
-            None if self.lacks_journal() => Some(
+            None if self.lacks_shared_log() => Some(
                 "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
                     .to_owned(),
             ),
@@ -378,7 +378,7 @@ impl Server {
             return;
         }
         self.free_remains();
-        self.is_current |= !self.site.is_loading() && self.site.known_to_journal().is_some();
+        self.is_current |= !self.site.is_loading() && self.site.known_to_shared_log().is_some();
         if self.is_first() {
             self.follow_users();
             self.watch_following();

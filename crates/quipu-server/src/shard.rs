@@ -17,7 +17,6 @@ use tokio::sync::{Notify, watch};
 
 use crate::eviction::Eviction;
 use crate::home_watch::HomeWatch;
-use crate::journal::Session;
 use crate::link::{EndedLink, Link};
 use crate::log::FileLog;
 use crate::moving::Saves;
@@ -25,6 +24,7 @@ use crate::outgoing::Held;
 use crate::queues::Queues;
 use crate::reports::Reports;
 use crate::server::{Client, Server};
+use crate::shared_log::Session;
 
 pub(crate) struct Shard {
     /// The number of the range, or 0 for all keys.
@@ -43,7 +43,7 @@ pub(crate) struct Shard {
     pub(crate) connections: Rc<()>,
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedSender<String>,
-    /// Requests to the engine of the journal, and the other end for the task that carries them out.
+    /// Requests to the engine of the shared log, and the other end for the task that carries them out.
     pub(crate) asks: UnboundedSender<Ask>,
     pub(crate) asked: Option<UnboundedReceiver<Ask>>,
     pub(crate) session: Weak<Session>,

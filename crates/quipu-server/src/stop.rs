@@ -25,7 +25,7 @@ use crate::session::Session;
 use crate::shard::Handle;
 use crate::stream::ReadEnd;
 use crate::tasks::spawn;
-use crate::{StartError, clock, journal, link};
+use crate::{StartError, clock, link, shared_log};
 
 /// Longest time that a stop waits for the results of its requests.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -131,7 +131,7 @@ async fn send_clients_away(server: &Handle) -> bool {
     if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
         return false;
     }
-    journal::tell_holders(server).await;
+    shared_log::tell_holders(server).await;
     let (begin, mut commands) = (clock::instant(), u64::MAX);
     while begin.elapsed() < LEAVING {
         let now = server.borrow().stats.commands;
@@ -302,7 +302,7 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
         let shard = server.of(*range);
         shard.borrow_mut().commit();
         link::close_all(&shard).await;
-        journal::leave(&shard).await;
+        shared_log::leave(&shard).await;
         // Late results can have put elements back.
         shard.borrow_mut().commit();
         shard.borrow().save_orphans();

@@ -6,9 +6,9 @@ use quipu_crdt::NodeName;
 use quipu_store::lean;
 
 use crate::Site;
-use crate::journal::HEARTBEATS;
 use crate::message::Message;
 use crate::peer::{AWAY, CLOCKS_MOST, Peer};
+use crate::shared_log::HEARTBEATS;
 use crate::site::Effect;
 
 impl Site {
@@ -22,11 +22,11 @@ impl Site {
                 return None;
             }
             let unlinked = peer.and_then(|peer| peer.unlinked).unwrap_or(started);
-            Some(match &self.journal {
+            Some(match &self.shared_log {
                 None => unlinked,
-                // An older release can read the journal without a sign of incarnation.
+                // An older release can read the shared log without a sign of incarnation.
                 Some(_) if self.store.format() < HEARTBEATS => self.store.now(),
-                Some(journal) => unlinked.max(journal.silent_since(*name)),
+                Some(shared_log) => unlinked.max(shared_log.silent_since(*name)),
             })
         };
         lean::collect(others.into_iter().filter_map(|name| Some((name, since(&name)?))))
@@ -35,16 +35,16 @@ impl Site {
     /// Returns the time up to which [`Site::away`] is known to hold.
     fn away_until(&self) -> u64 {
         let now = self.store.now();
-        self.journal.as_ref().map_or(now, |journal| journal.known_until(now))
+        self.shared_log.as_ref().map_or(now, |shared_log| shared_log.known_until(now))
     }
 
-    /// Lets the journal append heartbeats while a member has no link.
+    /// Lets the shared log append heartbeats while a member has no link.
     pub(crate) fn watch_absent(&mut self) {
         let others = self.others();
         let is_away = |name: &NodeName| !self.peers.get(name).is_some_and(Peer::is_linked);
         let is_wanted = self.store.format() >= HEARTBEATS && others.iter().any(is_away);
-        if let Some(journal) = &mut self.journal {
-            journal.tend_heartbeats(&others, is_wanted, self.store.now());
+        if let Some(shared_log) = &mut self.shared_log {
+            shared_log.tend_heartbeats(&others, is_wanted, self.store.now());
         }
     }
 

@@ -85,19 +85,19 @@ impl Site {
         }
     }
 
-    /// Releases the log that no site needs and that a snapshot covers. The journal keeps frames for the sites that use it.
+    /// Releases the log that no site needs and that a snapshot covers. The shared log keeps frames for the sites that use it.
     fn drop_log(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
-        let on_journal = self.members_on_journal();
-        let is_known = |name: &NodeName| self.peers.contains_key(name) || on_journal.contains(name);
+        let on_shared_log = self.members_on_shared_log();
+        let is_known = |name: &NodeName| self.peers.contains_key(name) || on_shared_log.contains(name);
         let mut needed = if others.iter().all(is_known) { u64::MAX } else { 0 };
         for (name, peer) in &mut self.peers {
             // A site that is joining is linked, but no member yet.
-            if peer.is_linked() || others.contains(name) && !on_journal.contains(name) {
+            if peer.is_linked() || others.contains(name) && !on_shared_log.contains(name) {
                 needed = needed.min(peer.needed(&self.store));
             }
         }
-        if let Some(journal) = &mut self.journal {
-            needed = needed.min(journal.needed(now.steady));
+        if let Some(shared_log) = &mut self.shared_log {
+            needed = needed.min(shared_log.needed(now.steady));
         }
         out.push(Effect::DropLogBefore(needed.min(self.snapshots.newest())));
     }
@@ -120,7 +120,7 @@ impl Site {
         let is_level =
             |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.is_linked() && peer.was_level);
         // A site without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
-        self.store.allow_flush(self.journal.is_none() && others.iter().all(is_level));
+        self.store.allow_flush(self.shared_log.is_none() && others.iter().all(is_level));
         if others.iter().all(|name| self.peers.contains_key(name)) {
             // A site can have flushed before it was forgotten, and return.
             let versions = self.peers.values().map(|peer| &peer.version).chain(self.forgotten.values());

@@ -48,7 +48,7 @@
 //! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the log, as the machine sees it.
 //! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
 //!   `values.rs`: values that only other sites have. `confirmed.rs`: what reports confirm.
-//! - `journal.rs`: frames through a log that all sites share, and sites that only read it.
+//! - `shared_log.rs`: frames through a log that all sites share, and sites that only read it.
 //! - `absence.rs`: members that are away. `clock.rs`: the site's time, if a host's clock is wrong.
 //! - `snapshots.rs`: saved, sent and received snapshots. `duties.rs`: periodic work. `members.rs`: names and addresses.
 //! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
@@ -63,7 +63,6 @@ mod confirmed;
 pub mod data_dir;
 mod duties;
 mod homes;
-mod journal;
 mod log;
 mod members;
 mod message;
@@ -71,6 +70,7 @@ mod peer;
 mod progress;
 mod queue;
 mod requests;
+mod shared_log;
 mod site;
 mod snapshots;
 mod tasks;
@@ -80,11 +80,11 @@ mod waiting;
 
 pub use clock::{ClockState, Reading};
 pub use homes::{HomeState, Place, SEVERAL};
-pub use journal::{Ask, ON_JOURNAL, Posted, READERS, Told};
 pub use log::{Entry, Log, MemoryLog};
 pub use message::{Class, Divergence, Hello, Message};
 pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
+pub use shared_log::{Ask, ON_SHARED_LOG, Posted, READERS, Told};
 pub use site::{
     CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
 };

@@ -7,8 +7,8 @@ use quipu_crdt::NodeName;
 use quipu_store::{HOMES, RESERVED, Replies, Reply, lean};
 
 use crate::Site;
-use crate::journal::ON_JOURNAL;
 use crate::peer::Peer;
+use crate::shared_log::ON_SHARED_LOG;
 
 impl Site {
     /// Returns all sites of the cluster with their addresses.
@@ -22,12 +22,12 @@ impl Site {
         lean::collect(pairs.filter(|(name, _)| !name.is_empty() && !name.starts_with('\0')))
     }
 
-    /// Returns the members that use the same journal as this site.
-    pub(crate) fn members_on_journal(&mut self) -> Vec<NodeName> {
-        if self.journal.is_none() {
+    /// Returns the members that use the same shared log as this site.
+    pub(crate) fn members_on_shared_log(&mut self) -> Vec<NodeName> {
+        if self.shared_log.is_none() {
             return Vec::new();
         }
-        let members = self.members().into_iter().filter(|(_, address)| address.starts_with(ON_JOURNAL));
+        let members = self.members().into_iter().filter(|(_, address)| address.starts_with(ON_SHARED_LOG));
         members.map(|(name, _)| NodeName::new(&name)).collect()
     }
 

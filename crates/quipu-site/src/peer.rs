@@ -9,10 +9,10 @@ use quipu_store::{Cursor, Frame, OLDEST, Store, lean};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::journal::ON_JOURNAL;
 use crate::log::Log;
 use crate::message::{Hello, Message};
 use crate::progress::Progress;
+use crate::shared_log::ON_SHARED_LOG;
 use crate::site::{CLOCKS_DIFFER, Effect, IN_SYNC, Now, Reason};
 use crate::snapshots::Rejoin;
 
@@ -33,8 +33,8 @@ pub(crate) const AWAY: u8 = 5;
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Peer {
     is_linked: bool,
-    /// True if frames reach the site through the journal.
-    is_on_journal: bool,
+    /// True if frames reach the site through the shared log.
+    is_on_shared_log: bool,
     /// The incarnation that the site writes as.
     incarnation: Option<ReplicaId>,
     /// The newest format that the site can read, or 0 if it was not linked since the start.
@@ -93,9 +93,9 @@ impl Peer {
         self.is_linked
     }
 
-    /// Returns true while the site is linked and gets its frames through the journal.
-    pub(crate) const fn is_on_journal(&self) -> bool {
-        self.is_linked && self.is_on_journal
+    /// Returns true while the site is linked and gets its frames through the shared log.
+    pub(crate) const fn is_on_shared_log(&self) -> bool {
+        self.is_linked && self.is_on_shared_log
     }
 
     /// Returns the first position of the log that the site may lack.
@@ -208,8 +208,8 @@ impl Site {
         (peer.is_linked, peer.incarnation, peer.arrived) = (true, Some(theirs.incarnation), 0);
         (peer.reads, peer.rejoin) = (newest, Rejoin::new(ours == 0));
         peer.progress.reconnect();
-        peer.is_on_journal = self.journal.is_some() && theirs.address.starts_with(ON_JOURNAL);
-        if theirs.cluster == 0 && !peer.is_on_journal {
+        peer.is_on_shared_log = self.shared_log.is_some() && theirs.address.starts_with(ON_SHARED_LOG);
+        if theirs.cluster == 0 && !peer.is_on_shared_log {
             peer.sending = Sending::Wanted;
         }
         Ok(true)
@@ -282,7 +282,7 @@ impl Site {
         Ok(())
     }
 
-    /// Sends the frames that the site lacks, unless the journal brings them. Returns false if the log cannot be read.
+    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the log cannot be read.
     fn send_frames(
         &mut self,
         name: NodeName,
@@ -294,7 +294,7 @@ impl Site {
         let (me, sendable) = (self.name(), self.sendable(log));
         let Some(peer) = self.peers.get_mut(&name) else { return true };
         let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
-        if peer.is_on_journal {
+        if peer.is_on_shared_log {
             peer.is_idle = true;
             if peer.progress.pass_known(log).is_ok() {
                 peer.note_known(out);

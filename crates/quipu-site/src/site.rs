@@ -10,11 +10,11 @@ use quipu_store::{FrameError, Store};
 use crate::clock::Clock;
 use crate::confirmed::Confirmed;
 use crate::homes::Readiness;
-use crate::journal::{Ask, Journal, ON_JOURNAL, Told};
 use crate::log::Log;
 use crate::peer::Peer;
 use crate::queue::Queue;
 use crate::requests::{Outcome, Requests};
+use crate::shared_log::{Ask, ON_SHARED_LOG, SharedLog, Told};
 use crate::snapshots::Snapshots;
 use crate::tasks::Guard;
 use crate::trade::Trade;
@@ -62,13 +62,13 @@ pub struct Site {
     pub(crate) clock: Clock,
     /// The latest message about keys that were read here, and its number.
     pub(crate) read: (u64, Vec<u8>),
-    pub(crate) journal: Option<Journal>,
+    pub(crate) shared_log: Option<SharedLog>,
 }
 
 /// The settings of a site.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The address at which other sites reach this one. One that begins with [`ON_JOURNAL`] makes the site use a journal. If nothing
+    /// The address at which other sites reach this one. One that begins with [`ON_SHARED_LOG`] makes the site use a shared log. If nothing
     /// follows, the site only reads that, and no other one knows it.
     pub address: String,
     /// The addresses of further sites to link to.
@@ -121,14 +121,14 @@ pub enum Input<'a> {
     SnapshotSaved(u64, Option<u64>),
     /// More memory is used than allowed, or no longer.
     Full(bool),
-    /// The engine of the journal has answered, or there may be frames for it.
-    Journal(Told<'a>),
+    /// The engine of the shared log has answered, or there may be frames for it.
+    SharedLog(Told<'a>),
 }
 
 /// A request of the machine to its world.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Send a message to a linked site. Messages arrive in order until the link ends. Sites that only read a journal have no links. They
+    /// Send a message to a linked site. Messages arrive in order until the link ends. Sites that only read a shared log have no links. They
     /// ask others for missing values, and get published messages as [`READERS`](crate::READERS).
     Send(NodeName, Vec<u8>),
     /// End the link to a site.
@@ -154,8 +154,8 @@ pub enum Effect {
     Subscribers(NodeName, Vec<(bool, Vec<u8>, u64)>),
     /// Tell the operator the state of the link to a site, unless that is the latest known state.
     Tell(NodeName, Cow<'static, str>),
-    /// Ask the engine of the journal.
-    Journal(Ask),
+    /// Ask the engine of the shared log.
+    SharedLog(Ask),
 }
 
 /// The state of a link over which both sites know the same.
@@ -200,7 +200,8 @@ impl Site {
         let Opened { store, waiting, last_snapshot } = directory;
         let version = store.version();
         let at_start = Some(version.clone());
-        let journal = settings.address.strip_prefix(ON_JOURNAL).map(|rest| Journal::new(rest.is_empty()));
+        let shared_log =
+            settings.address.strip_prefix(ON_SHARED_LOG).map(|rest| SharedLog::new(rest.is_empty()));
         let mut site = Self {
             store,
             settings,
@@ -226,7 +227,7 @@ impl Site {
             trade: Trade::default(),
             clock: Clock::default(),
             read: (0, Vec::new()),
-            journal,
+            shared_log,
         };
         // The first tick knows more.
         site.store.allow_flush(false);
@@ -305,7 +306,7 @@ impl Site {
                 self.tick(log, now, out);
                 self.serve_requests(log, now, out);
                 self.trade(log, now, out);
-                self.tend_journal(log, now, out);
+                self.tend_shared_log(log, now, out);
                 return self.end_requests(now, out);
             }
             Input::SnapshotRoom => return self.save_chunk(log, now, out),
@@ -317,8 +318,8 @@ impl Site {
                 return;
             }
             Input::Unlinked(name) => return self.unlink(name),
-            Input::Journal(told) => {
-                self.hear_journal(told, log, now, out);
+            Input::SharedLog(told) => {
+                self.hear_shared_log(told, log, now, out);
                 self.serve_requests(log, now, out);
                 return self.trade(log, now, out);
             }
@@ -397,7 +398,7 @@ impl Site {
             // The log holds only valid frames.
             let _ = waiting.replay(&mut store, entry.frame.bytes.clone());
         }
-        // The journal has what a site that only reads lacks for a moment.
+        // The shared log has what a site that only reads lacks for a moment.
         if !(store.version().includes(&self.store.version()) || self.only_reads()) {
             if !may_merge {
                 return false;

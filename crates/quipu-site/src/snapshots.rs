@@ -232,7 +232,7 @@ impl Site {
     /// Lets clients use content that came from another site, once it is complete here and in the data directory.
     pub(crate) fn open_if_complete(&mut self) {
         let is_complete = self.target.as_ref().is_some_and(|target| self.store.knows(target));
-        let is_behind = self.journal.as_ref().is_some_and(crate::journal::Journal::is_incomplete);
+        let is_behind = self.shared_log.as_ref().is_some_and(crate::shared_log::SharedLog::is_incomplete);
         if is_complete && !is_behind && self.snapshots.awaited.is_none() {
             self.open_to_clients();
         }

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use crate::homes::{Place, SEVERAL};
-use crate::journal::READERS;
 use crate::message::Message;
 use crate::queue::is_null;
 use crate::requests::is_digest;
+use crate::shared_log::READERS;
 use crate::site::Effect;
 use crate::{Peer, Site};
 
@@ -274,7 +274,7 @@ impl Client<'_> {
         let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
         let linked = self.site.peers().filter(|(_, peer)| Peer::is_linked(peer));
         self.out.extend(linked.map(|(name, _)| Effect::Send(name, message.encode())));
-        if self.site.journal.is_some() {
+        if self.site.shared_log.is_some() {
             self.out.push(Effect::Send(READERS.into(), message.encode()));
         }
         self.out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });

@@ -92,7 +92,7 @@ mod tests {
     use quipu_store::{FORMAT, Receipt, Replies, Store};
 
     use super::*;
-    use crate::journal::Journal;
+    use crate::shared_log::SharedLog;
     use crate::{Input, MemoryLog, snapshots::tests::site};
 
     /// Creates a site that lacks a value which a process of paris has made.
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn a_site_that_only_reads_asks_the_author_if_no_member_has_done_so() {
         let mut reader = lacking("tokyo");
-        reader.journal = Some(Journal::new(true));
+        reader.shared_log = Some(SharedLog::new(true));
         let mut asks = |steady| {
             let mut out = Vec::new();
             reader.step(Input::Tick, &mut MemoryLog::default(), Now { wall: 0, steady }, &mut out);

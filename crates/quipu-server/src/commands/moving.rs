@@ -119,7 +119,7 @@ pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     use quipu_site::Log;
     if server.site.only_reads() {
         server.find_upstream();
-        let is_up = server.site.known_to_journal().is_some();
+        let is_up = server.site.known_to_shared_log().is_some();
         session.out.array(5);
         session.out.bulk(b"slave");
         session.out.bulk(server.upstream.0.as_bytes());

@@ -6,10 +6,10 @@ use quipu_store::Output;
 
 use super::{NOT_INTEGER, integer};
 use crate::goal::Goal;
-use crate::journal::SharedLog;
 use crate::resp::{hex, hex_byte};
 use crate::server::Server;
 use crate::session::Session;
+use crate::shared_log::SharedLog;
 
 /// `QUIPU.MEMBERS`: lists the name, address and state of each site.
 pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) {

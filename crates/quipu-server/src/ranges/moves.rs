@@ -8,13 +8,13 @@ use quipu_store::lean;
 use tokio::time::sleep;
 
 use crate::clock::instant;
-use crate::journal::SharedLog;
 use crate::link::wait_for_script;
 use crate::reports::Level;
 use crate::server::Server;
 use crate::shard::Handle;
+use crate::shared_log::SharedLog;
 use crate::tasks::spawn;
-use crate::{StartError, journal, start, stop};
+use crate::{StartError, shared_log, start, stop};
 
 /// Interval at which the server looks for work, and whether something has ended.
 const LOOK: Duration = Duration::from_millis(50);
@@ -157,7 +157,7 @@ async fn give(server: &Rc<Handle>, range: u16) {
     if let Some(ranges) = &mut server.borrow_mut().ranges {
         ranges.give_up(range);
     }
-    journal::tell_holders(server).await;
+    shared_log::tell_holders(server).await;
     let is_drained = stop::drain(&shard, true).await;
     wait_for_script(&shard).await;
     if is_drained
@@ -186,7 +186,7 @@ async fn is_taken_over(shard: &Handle) -> bool {
 
 /// Ends a shard whose changes all are at another site.
 async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
-    journal::leave(shard).await;
+    shared_log::leave(shard).await;
     let (disk, directory) = {
         let shard = shard.borrow();
         shard.reports.tell(Level::Notice, "this server has released it");

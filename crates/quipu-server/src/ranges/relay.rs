@@ -17,11 +17,11 @@ use tokio::time::sleep;
 
 use super::Ranges;
 use crate::clock::steady;
-use crate::journal::SharedLog;
 use crate::link::{self, Feed};
 use crate::resp::Writer;
 use crate::server::Server;
 use crate::shard::Handle;
+use crate::shared_log::SharedLog;
 use crate::stream::{ReadEnd, WriteEnd};
 use crate::tasks::spawn;
 use crate::transfer::{SILENCE, patiently};

@@ -39,7 +39,7 @@ pub(crate) struct Readiness {
     begun: Option<u64>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
     awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
-    /// Whether the site was loading, and its journal open, at the latest check.
+    /// Whether the site was loading, and its shared log open, at the latest check.
     checked: (bool, bool),
     /// The sites that the latest check has found to wait for.
     ahead: Vec<NodeName>,
@@ -119,7 +119,7 @@ impl Site {
         let is_new = self.at_start.as_ref() == Some(&VersionVector::default());
         let is_alone = self.others().is_empty() && (is_new || self.settings.peers.is_empty());
         self.readiness.is_ready =
-            is_alone && self.journal.is_none() && !self.is_loading() || self.only_reads();
+            is_alone && self.shared_log.is_none() && !self.is_loading() || self.only_reads();
         self.readiness.checked = (self.is_loading(), false);
         // Such moves come from the log.
         self.store.take_forced();
@@ -148,9 +148,9 @@ impl Site {
         }
     }
 
-    /// Checks the readiness without waiting for a tick, after a move by force, a snapshot, or the opening of the journal.
+    /// Checks the readiness without waiting for a tick, after a move by force, a snapshot, or the opening of the shared log.
     pub(super) fn recheck(&mut self, now: Now) {
-        let state = (self.is_loading(), self.known_to_journal().is_some());
+        let state = (self.is_loading(), self.known_to_shared_log().is_some());
         if self.store.is_forced() || !self.readiness.is_ready && state != self.readiness.checked {
             let others = self.others();
             self.prepare_to_decide(&others, now);
@@ -163,7 +163,7 @@ impl Site {
             self.await_linked(forced);
         }
         let waited = now.steady.saturating_sub(*self.readiness.begun.get_or_insert(now.steady));
-        self.readiness.checked = (self.is_loading(), self.known_to_journal().is_some());
+        self.readiness.checked = (self.is_loading(), self.known_to_shared_log().is_some());
         if self.readiness.is_ready || self.is_loading() {
             return;
         }
@@ -196,16 +196,16 @@ impl Site {
 
     /// Returns the sites that have, or may have, changes which this one must get before it decides.
     fn sites_ahead(&mut self, others: &[NodeName], awaits_absent: bool) -> Vec<NodeName> {
-        // The journal has what its members have sent.
-        let on_journal =
-            if self.known_to_journal().is_some() { self.members_on_journal() } else { Vec::new() };
+        // The shared log has what its members have sent.
+        let on_shared_log =
+            if self.known_to_shared_log().is_some() { self.members_on_shared_log() } else { Vec::new() };
         let is_expected = |name: NodeName| {
             let ended = self
                 .peer(name)
                 .and_then(|peer| peer.unlinked)
                 .filter(|_| self.readiness.ahead.contains(&name));
             let may_return = ended.is_some_and(|time| self.store.now() < time + LINKS);
-            awaits_absent && !on_journal.contains(&name)
+            awaits_absent && !on_shared_log.contains(&name)
                 || !self.readiness.is_forced && (may_return || self.has_lost_to(name))
         };
         let strangers = self.peers().filter(|(name, peer)| peer.is_linked() && !others.contains(name));
@@ -215,11 +215,11 @@ impl Site {
             .collect()
     }
 
-    /// Returns false if changes can come from elsewhere than the known members: from the journal, or from sites that have joined
+    /// Returns false if changes can come from elsewhere than the known members: from the shared log, or from sites that have joined
     /// since a backup.
     fn knows_its_sources(&self, others: &[NodeName], is_early: bool) -> bool {
-        if self.journal.is_some() {
-            return self.known_to_journal().is_some();
+        if self.shared_log.is_some() {
+            return self.known_to_shared_log().is_some();
         }
         !others.is_empty()
             || !self.readiness.awaited.is_empty()

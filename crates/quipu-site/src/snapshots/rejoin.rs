@@ -120,7 +120,7 @@ impl Site {
     /// Returns true if this site and a peer can agree on a merge.
     fn merges_with(&self, name: NodeName) -> bool {
         self.settings.format >= MERGES
-            && self.journal.is_none()
+            && self.shared_log.is_none()
             && self.peer(name).is_some_and(|peer| peer.reads() >= MERGES)
     }
 

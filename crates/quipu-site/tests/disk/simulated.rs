@@ -190,7 +190,7 @@ impl Files for Disk {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.0.borrow_mut();
         if state.fails() {
-            // A file system that cannot write its journal accepts no further change, so names are not lost silently.
+            // A file system that cannot write its shared log accepts no further change, so names are not lost silently.
             return Err(io::Error::other("the names cannot be synced"));
         }
         state.saved_names = state.names.clone();

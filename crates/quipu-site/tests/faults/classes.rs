@@ -23,8 +23,8 @@ pub(crate) struct Class {
     pub(crate) keeps: usize,
     pub(crate) clients: Clients,
     pub(crate) event: Event,
-    /// The sites exchange frames through a journal.
-    pub(crate) journal: bool,
+    /// The sites exchange frames through a shared log.
+    pub(crate) shared_log: bool,
 }
 
 impl Class {
@@ -74,9 +74,9 @@ pub(crate) enum Event {
     Expiry,
     /// A site is stopped by its operator.
     Stop,
-    /// The engine of the journal loses its latest messages.
+    /// The engine of the shared log loses its latest messages.
     Fallback,
-    /// A site changes between links and the journal.
+    /// A site changes between links and the shared log.
     Switch,
     /// Sites have no disks: whoever is killed begins with an empty directory.
     Diskless,
@@ -91,12 +91,12 @@ const CALM: Class = Class {
     keeps: 40,
     clients: Clients::Counters,
     event: Event::None,
-    journal: false,
+    shared_log: false,
 };
 
 const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
 
-const JOURNAL: Class = Class { journal: true, ..CALM };
+const SHARED_LOG: Class = Class { shared_log: true, ..CALM };
 
 pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "partitions", event: Event::Cut, ..CALM },
@@ -119,7 +119,7 @@ pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
     Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
     Class { name: "a wrong clock at one of two sites", sites: 2, event: Event::WrongClock, ..CALM },
-    Class { name: "a wrong clock and a journal", event: Event::WrongClock, ..JOURNAL },
+    Class { name: "a wrong clock and a journal", event: Event::WrongClock, ..SHARED_LOG },
     Class { name: "releases that change one site at a time", event: Event::Upgrade, ..CALM },
     Class { name: "deadlines that pass while sites are apart", kills: true, event: Event::Expiry, ..CALM },
     Class {
@@ -191,25 +191,25 @@ pub(crate) const CLASSES: [Class; 36] = [
         clients: Clients::Counters,
         sites: 3,
         event: Event::Cut,
-        journal: false,
+        shared_log: false,
     },
     Class {
         name: "a journal, lost answers and killed processes",
         loses: true,
         kills: true,
         event: Event::Cut,
-        ..JOURNAL
+        ..SHARED_LOG
     },
-    Class { name: "a journal and sites that join", kills: true, event: Event::Join, ..JOURNAL },
-    Class { name: "a journal and deadlines", kills: true, event: Event::Expiry, ..JOURNAL },
-    Class { name: "a journal that loses its end", kills: true, event: Event::Fallback, ..JOURNAL },
-    Class { name: "a journal and sites without disks", kills: true, event: Event::Diskless, ..JOURNAL },
+    Class { name: "a journal and sites that join", kills: true, event: Event::Join, ..SHARED_LOG },
+    Class { name: "a journal and deadlines", kills: true, event: Event::Expiry, ..SHARED_LOG },
+    Class { name: "a journal that loses its end", kills: true, event: Event::Fallback, ..SHARED_LOG },
+    Class { name: "a journal and sites without disks", kills: true, event: Event::Diskless, ..SHARED_LOG },
     Class {
         name: "a journal and patches",
         clients: Clients::Strings,
         kills: true,
         event: Event::Cut,
-        ..JOURNAL
+        ..SHARED_LOG
     },
     Class {
         name: "sites that change from links to a journal and back",
@@ -281,13 +281,13 @@ fn play(world: &mut World) -> Result<(), String> {
     world.check_readers()?;
     if world.class.event == Event::Switch {
         for site in 0..world.places.len() {
-            world.places[site].is_on_journal = true;
+            world.places[site].is_on_shared_log = true;
             world.crash(site);
             world.start(site);
         }
         world.calm()?;
     }
-    if world.places.iter().all(|place| place.is_on_journal) { world.join_alone() } else { Ok(()) }
+    if world.places.iter().all(|place| place.is_on_shared_log) { world.join_alone() } else { Ok(()) }
 }
 
 impl World {
@@ -339,12 +339,12 @@ impl World {
             Event::Twin if self.places.len() < 5 => self.copy_directory(site),
             Event::Forget => self.leave_or_return(),
             Event::Split => self.split_or_heal(),
-            Event::Join if self.class.journal && self.rng.bool() => {
+            Event::Join if self.class.shared_log && self.rng.bool() => {
                 // The engine has its messages on disk, and sites may remove some.
                 self.now += 300_000;
                 self.tell(|| "some minutes pass".to_owned());
             }
-            Event::Join if self.places.len() < 5 + usize::from(self.class.journal) => {
+            Event::Join if self.places.len() < 5 + usize::from(self.class.shared_log) => {
                 let site = self.add_place(Directory::default());
                 self.start(site);
             }
@@ -357,7 +357,7 @@ impl World {
             Event::Fallback => self.strike_engine(),
             Event::Switch => {
                 self.crash(site);
-                self.places[site].is_on_journal ^= true;
+                self.places[site].is_on_shared_log ^= true;
                 self.start(site);
             }
             Event::None | Event::Twin | Event::Join | Event::Diskless | Event::WrongClock => {}

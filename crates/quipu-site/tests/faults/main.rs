@@ -12,11 +12,11 @@ mod disk;
 mod expiry;
 mod history;
 mod homes;
-mod journal;
 mod misdeeds;
 mod network;
 mod once;
 mod restores;
+mod shared_log;
 #[path = "../disk/simulated.rs"]
 #[expect(dead_code, reason = "the tests of folders need the rest")]
 mod simulated;
@@ -90,7 +90,7 @@ mod class {
         clocks: "clocks that jump, and partitions",
         wrong_clock: "a wrong clock at one of three sites",
         wrong_clock_of_two: "a wrong clock at one of two sites",
-        wrong_clock_and_journal: "a wrong clock and a journal",
+        wrong_clock_and_shared_log: "a wrong clock and a journal",
         upgrades: "releases that change one site at a time",
         patches_and_kills: "patches and killed processes",
         patches_and_absence: "patches and long absence",
@@ -105,13 +105,13 @@ mod class {
         stocks_and_backups: "stocks and restored old folders",
         stocks_and_twins: "stocks and copied folders that run twice",
         stocks_and_absence: "stocks and long absence of a forgotten site",
-        journal: "a journal, lost answers and killed processes",
-        journal_and_joins: "a journal and sites that join",
-        journal_and_expiry: "a journal and deadlines",
-        journal_and_power: "a journal that loses its end",
-        journal_and_no_disks: "a journal and sites without disks",
-        journal_and_patches: "a journal and patches",
-        journal_and_links: "sites that change from links to a journal and back",
+        shared_log: "a journal, lost answers and killed processes",
+        shared_log_and_joins: "a journal and sites that join",
+        shared_log_and_expiry: "a journal and deadlines",
+        shared_log_and_power: "a journal that loses its end",
+        shared_log_and_no_disks: "a journal and sites without disks",
+        shared_log_and_patches: "a journal and patches",
+        shared_log_and_links: "sites that change from links to a journal and back",
         everything: "everything but damage",
     }
 }

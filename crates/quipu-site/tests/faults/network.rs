@@ -35,7 +35,7 @@ impl World {
     /// Delivers a message: the next one of a random connection, or any if messages overtake each other.
     pub(crate) fn deliver(&mut self) -> bool {
         if self.network.is_empty() || self.rng.bool() {
-            return self.serve_journal() || !self.network.is_empty();
+            return self.serve_shared_log() || !self.network.is_empty();
         }
         let mut at = self.rng.usize(..self.network.len());
         let (from, to, _) = self.network[at];

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
-use quipu_site::{Effect, Input, Log as _, Now, ON_JOURNAL, Settings, Site};
+use quipu_site::{Effect, Input, Log as _, Now, ON_SHARED_LOG, Settings, Site};
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
 use crate::classes::{Class, Clients, Event};
 use crate::disk::Directory;
 use crate::history::History;
 use crate::homes::Handed;
-use crate::journal::Journal;
 use crate::misdeeds::Misdeed;
+use crate::shared_log::SharedLog;
 use crate::stock::Trade;
 
 /// Size of the chunks of a snapshot, small enough for changes between them.
@@ -39,7 +39,7 @@ pub(crate) struct World {
     pub(crate) trade: Trade,
     /// Values that had expired: no site showed them any more, although all sites knew them.
     pub(crate) expired: BTreeSet<(usize, usize)>,
-    pub(crate) journal: Journal,
+    pub(crate) shared_log: SharedLog,
     /// Messages on their way: sender, receiver, content.
     pub(crate) network: Vec<(usize, usize, Vec<u8>)>,
     /// Linked sites, the lower number first.
@@ -71,9 +71,9 @@ pub(crate) struct Place {
     pub(crate) format: u8,
     /// The sites that it joins when it starts without content.
     peers: Vec<String>,
-    /// True if the site uses the journal from its next start on.
-    pub(crate) is_on_journal: bool,
-    /// True if the site only reads the journal.
+    /// True if the site uses the shared log from its next start on.
+    pub(crate) is_on_shared_log: bool,
+    /// True if the site only reads the shared log.
     pub(crate) only_reads: bool,
 }
 
@@ -89,7 +89,7 @@ impl World {
             handed: Handed::default(),
             trade: Trade::default(),
             expired: BTreeSet::new(),
-            journal: Journal::default(),
+            shared_log: SharedLog::default(),
             network: Vec::new(),
             links: BTreeSet::new(),
             cuts: BTreeSet::new(),
@@ -105,13 +105,13 @@ impl World {
         for at in 1..class.sites {
             // The first sites begin with the same content.
             let directory =
-                if class.journal { Directory::default() } else { world.places[0].directory.snapshot() };
+                if class.shared_log { Directory::default() } else { world.places[0].directory.snapshot() };
             world.add_place(directory);
             world.start(at);
             world.sync(at);
             (0..at).for_each(|other| world.connect(at, other));
         }
-        if class.journal {
+        if class.shared_log {
             world.add_reader();
         }
         world.calm().expect("no fault has happened");
@@ -135,8 +135,8 @@ impl World {
         let at = self.places.len();
         // A new site joins through any other one.
         let peers = (0..at.max(2)).filter(|other| *other != at).map(|other| other.to_string()).collect();
-        let (name, is_on_journal) =
-            (format!("s{at}"), self.class.journal || at > 0 && self.places[0].is_on_journal);
+        let (name, is_on_shared_log) =
+            (format!("s{at}"), self.class.shared_log || at > 0 && self.places[0].is_on_shared_log);
         let is_old = matches!(self.class.event, Event::Upgrade | Event::Clock);
         let format = if is_old { OLDEST } else { FORMAT };
         self.places.push(Place {
@@ -147,7 +147,7 @@ impl World {
             backup: None,
             format,
             peers,
-            is_on_journal,
+            is_on_shared_log,
             only_reads: false,
         });
         at
@@ -189,15 +189,15 @@ impl World {
             opened.store.limit_recent(RECENT);
         }
         // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
-        if self.class.event == Event::Cut && !self.class.power && !self.class.journal {
+        if self.class.event == Event::Cut && !self.class.power && !self.class.shared_log {
             opened.store.remember_ids(IDS);
         }
-        let is_on_journal = self.places[at].is_on_journal;
+        let is_on_shared_log = self.places[at].is_on_shared_log;
         let address = if self.places[at].only_reads { String::new() } else { at.to_string() };
         let settings = Settings {
-            address: if is_on_journal { format!("{ON_JOURNAL}{address}") } else { address },
-            peers: if is_on_journal { Vec::new() } else { self.places[at].peers.clone() },
-            cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_journal),
+            address: if is_on_shared_log { format!("{ON_SHARED_LOG}{address}") } else { address },
+            peers: if is_on_shared_log { Vec::new() } else { self.places[at].peers.clone() },
+            cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_shared_log),
             snapshot_after: 25 * self.class.keeps as u64,
             snapshot_every: 0,
             chunk: CHUNK,
@@ -235,7 +235,7 @@ impl World {
         }
         if self.places[at].site.is_some() {
             self.close_shop(at);
-            self.leave_journal(at);
+            self.leave_shared_log(at);
         }
         if let Some(site) = self.places[at].site.take() {
             self.drop_calls(site.store.id());
@@ -288,7 +288,7 @@ impl World {
 
     pub(crate) fn acknowledge(&mut self, at: usize) {
         let incarnation = self.site(at).store.id();
-        let last = if self.class.event == Event::Diskless { self.last_in_journal(at) } else { u64::MAX };
+        let last = if self.class.event == Event::Diskless { self.last_in_shared_log(at) } else { u64::MAX };
         let is_done = |number: Option<u64>| number.is_some_and(|number| number <= last);
         let done =
             self.history.0.iter_mut().filter(|one| one.incarnation == incarnation && is_done(one.frame));
@@ -344,7 +344,7 @@ impl World {
                 }
             }
             Effect::Dial(address) => {
-                if let Ok(other) = address.trim_start_matches(ON_JOURNAL).parse() {
+                if let Ok(other) = address.trim_start_matches(ON_SHARED_LOG).parse() {
                     self.connect(at, other);
                 }
             }
@@ -356,7 +356,7 @@ impl World {
             }
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
-            Effect::Journal(ask) => self.ask_engine(at, ask),
+            Effect::SharedLog(ask) => self.ask_engine(at, ask),
             Effect::DropLogBefore(position) => self.places[at].directory.drop_log_before(position),
             Effect::Tell(name, state) => {
                 self.has_merged |= state.ends_with("merging");

@@ -1,4 +1,4 @@
-//! An engine that keeps the journal, and its faults.
+//! An engine that keeps the shared log, and its faults.
 
 use quipu_crdt::NodeName;
 use quipu_site::{Ask, Input, Posted, SnapshotStep, Told};
@@ -21,7 +21,7 @@ pub(crate) struct Engine {
 
 /// The requests on their way, and the state of each site's session.
 #[derive(Default)]
-pub(crate) struct Journal {
+pub(crate) struct SharedLog {
     engine: Engine,
     /// An earlier state, to which a power cut takes the engine back.
     on_disk: Engine,
@@ -85,7 +85,7 @@ impl Engine {
     }
 }
 
-impl Journal {
+impl SharedLog {
     fn session(&mut self, at: usize) -> &mut Session {
         if self.sessions.len() <= at {
             self.sessions.resize(at + 1, Session::default());
@@ -135,22 +135,22 @@ impl World {
     /// Sends a request to the engine.
     pub(crate) fn ask_engine(&mut self, at: usize, ask: Ask) {
         if ask == Ask::Begin {
-            self.journal.end_session(at);
+            self.shared_log.end_session(at);
         }
-        let session = self.journal.session(at).number;
-        self.journal.calls.push(Call { at, session, ask });
+        let session = self.shared_log.session(at).number;
+        self.shared_log.calls.push(Call { at, session, ask });
     }
 
     /// Ends the session of a site whose process has ended.
-    pub(crate) fn leave_journal(&mut self, at: usize) {
-        self.journal.end_session(at);
+    pub(crate) fn leave_shared_log(&mut self, at: usize) {
+        self.shared_log.end_session(at);
         // All links have ended, but sites that only read ask without one.
         self.network.retain(|(_, to, _)| *to != at);
     }
 
     /// Lets the engine answer one request. Returns false if there is none that it can answer.
-    pub(crate) fn serve_journal(&mut self) -> bool {
-        let Journal { engine, calls, .. } = &self.journal;
+    pub(crate) fn serve_shared_log(&mut self) -> bool {
+        let SharedLog { engine, calls, .. } = &self.shared_log;
         let is_first = |index: usize| {
             let same = |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
             let is_read = |call: &Call| matches!(call.ask, Ask::Read(_));
@@ -163,9 +163,9 @@ impl World {
         let Some(index) = self.rng.choice((0..calls.len()).filter(is_ready).collect::<Vec<_>>()) else {
             return false;
         };
-        let Call { at, session, ask } = self.journal.calls.remove(index);
+        let Call { at, session, ask } = self.shared_log.calls.remove(index);
         if self.rng.u8(..20) == 0 {
-            self.journal.on_disk = self.journal.engine.clone();
+            self.shared_log.on_disk = self.shared_log.engine.clone();
         }
         let fault = if self.class.loses { self.rng.u8(..30) } else { u8::MAX };
         let site = NodeName::new(&self.places[at].name);
@@ -184,7 +184,7 @@ impl World {
         }
         let mut answer = Answer::Failed;
         if fault != 0 {
-            answer = self.journal.answer(at, site, ask);
+            answer = self.shared_log.answer(at, site, ask);
         }
         if fault == 1 {
             answer = Answer::Failed;
@@ -192,7 +192,7 @@ impl World {
         if let Answer::Appended(position) = &answer {
             self.tell(|| format!("s{at} has appended {position}"));
         }
-        if self.places[at].site.is_some() && self.journal.session(at).number == session && !is_trim {
+        if self.places[at].site.is_some() && self.shared_log.session(at).number == session && !is_trim {
             self.tell_answer(at, &answer);
         }
         true
@@ -206,20 +206,20 @@ impl World {
             Answer::Part(part) => Told::Part(part.as_deref()),
             Answer::Saved => Told::Saved,
             Answer::Failed => {
-                self.journal.end_session(at);
+                self.shared_log.end_session(at);
                 Told::Failed
             }
         };
-        self.step(at, Input::Journal(told));
+        self.step(at, Input::SharedLog(told));
         if self.class.event == Event::Diskless {
             self.acknowledge(at);
         }
     }
 
-    /// Returns the number of a site's last change that the journal has.
-    pub(crate) fn last_in_journal(&self, at: usize) -> u64 {
+    /// Returns the number of a site's last change that the shared log has.
+    pub(crate) fn last_in_shared_log(&self, at: usize) -> u64 {
         let Place { site: Some(site), directory, .. } = &self.places[at] else { return 0 };
-        directory.last_before(site.known_to_journal().unwrap_or(0), site.store.id())
+        directory.last_before(site.known_to_shared_log().unwrap_or(0), site.store.id())
     }
 
     /// Lets a new site join while all others are stopped.
@@ -246,7 +246,7 @@ impl World {
         Err(format!("a new site finds {found:?} in the journal instead of {version:?}"))
     }
 
-    /// Starts a site that only reads the journal.
+    /// Starts a site that only reads the shared log.
     pub(crate) fn add_reader(&mut self) {
         let at = self.add_place(Directory::default());
         self.places[at].only_reads = true;
@@ -280,11 +280,11 @@ impl World {
     pub(crate) fn strike_engine(&mut self) {
         self.tell(|| "the engine loses its end".to_owned());
         // The snapshot is in another file.
-        let mut engine = self.journal.on_disk.clone();
+        let mut engine = self.shared_log.on_disk.clone();
         if self.rng.bool() {
-            engine.snapshot.clone_from(&self.journal.engine.snapshot);
+            engine.snapshot.clone_from(&self.shared_log.engine.snapshot);
         }
-        self.journal.engine = engine;
+        self.shared_log.engine = engine;
         for at in self.running() {
             self.tell_answer(at, &Answer::Failed);
         }

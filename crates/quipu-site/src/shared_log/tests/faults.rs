@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use quipu_store::Reply;
 
 use super::site;
-use crate::journal::{Ask, Posted, Told};
+use crate::shared_log::{Ask, Posted, Told};
 use crate::{Effect, Input, MemoryLog, Now, Site, SnapshotStep};
 
 #[derive(Default)]
@@ -71,8 +71,8 @@ impl World {
         node.site.step(input, &mut node.log, Now { wall: self.now, steady: self.now }, &mut out);
         for effect in out {
             match effect {
-                Effect::Journal(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),
-                Effect::Journal(ask) => self.nodes[at].asks.push_back(ask),
+                Effect::SharedLog(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),
+                Effect::SharedLog(ask) => self.nodes[at].asks.push_back(ask),
                 Effect::Snapshot(SnapshotStep::Part(_)) => self.step(at, Input::SnapshotRoom),
                 Effect::Snapshot(SnapshotStep::End(position)) => {
                     self.step(at, Input::SnapshotState(position, Some(1)))
@@ -85,7 +85,7 @@ impl World {
 
     fn fail(&mut self, at: usize) {
         self.nodes[at].asks.clear();
-        self.step(at, Input::Journal(Told::Failed));
+        self.step(at, Input::SharedLog(Told::Failed));
     }
 
     fn stop(&mut self, at: usize) {
@@ -140,13 +140,13 @@ impl World {
         if matches!(told, Told::Failed) {
             self.fail(at);
         } else {
-            self.step(at, Input::Journal(told));
+            self.step(at, Input::SharedLog(told));
         }
         true
     }
 
     fn write_snapshot(&mut self, at: usize) {
-        self.nodes[at].site.journal.as_mut().unwrap().must_save = true;
+        self.nodes[at].site.shared_log.as_mut().unwrap().must_save = true;
         self.run(1);
     }
 
@@ -170,7 +170,7 @@ fn a_new_site_waits_until_a_snapshot_covers_removed_messages() {
         world.run(10);
         assert!(world.nodes[tokyo].site.is_loading(), "{has_snapshot} {is_prefix}");
         assert!(world.nodes[tokyo].told.contains("has lost messages"));
-        world.step(0, Input::Journal(Told::Removed(removed)));
+        world.step(0, Input::SharedLog(Told::Removed(removed)));
         world.run(5);
         assert!(world.has(tokyo, "k"), "{has_snapshot} {is_prefix}");
         assert!(world.nodes.iter().all(|node| node.told == crate::IN_SYNC));
@@ -187,10 +187,10 @@ fn a_site_that_has_missed_the_messages_writes_no_snapshot_while_their_author_is_
     world.messages.clear();
     world.nodes[0].is_down = false;
     world.run(10);
-    assert!(world.snapshot.is_none() && world.nodes[0].site.has_journal_gap());
+    assert!(world.snapshot.is_none() && world.nodes[0].site.has_shared_log_gap());
     assert_eq!(world.nodes[0].site.forget("tokyo"), Ok(true));
     world.run(1);
-    assert!(!world.nodes[0].site.has_journal_gap());
+    assert!(!world.nodes[0].site.has_shared_log_gap());
 }
 
 /// Lets paris append the first part of a large value, and tokyo read it.
@@ -198,7 +198,7 @@ fn after_first_part() -> World {
     let mut world = World::with(&["paris", "tokyo"]);
     world.call(0, &format!("SET k {}", "x".repeat(1 << 20)));
     world.tick();
-    while world.nodes[1].site.journal.as_ref().unwrap().parts.is_empty() {
+    while world.nodes[1].site.shared_log.as_ref().unwrap().parts.is_empty() {
         assert!(world.answer(1) || world.answer(0));
     }
     world
@@ -207,7 +207,7 @@ fn after_first_part() -> World {
 #[test]
 fn a_session_can_end_between_the_parts_of_a_content() {
     let mut world = after_first_part();
-    let incarnation = |world: &World| world.nodes[1].site.journal.as_ref().unwrap().incarnation;
+    let incarnation = |world: &World| world.nodes[1].site.shared_log.as_ref().unwrap().incarnation;
     let before = incarnation(&world);
     world.fail(1);
     world.run(1);

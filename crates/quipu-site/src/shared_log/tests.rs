@@ -1,4 +1,4 @@
-//! Rules of the journal whose violation is too rare for the fault search.
+//! Rules of the shared log whose violation is too rare for the fault search.
 
 mod faults;
 
@@ -7,14 +7,14 @@ use std::num::NonZeroU64;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, Replies, Store};
 
-use super::{Ask, ON_JOURNAL, Posted, Told};
+use super::{Ask, ON_SHARED_LOG, Posted, Told};
 use crate::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, SnapshotStep, Waiting};
 
 /// Creates a site of a cluster, or a new one.
 fn site(name: &str, cluster: u64) -> Site {
     let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
     let settings = Settings {
-        address: format!("{ON_JOURNAL}{name}"),
+        address: format!("{ON_SHARED_LOG}{name}"),
         peers: Vec::new(),
         cluster: NonZeroU64::new(cluster),
         snapshot_after: u64::MAX,
@@ -26,18 +26,18 @@ fn site(name: &str, cluster: u64) -> Site {
 }
 
 #[test]
-fn a_journal_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster() {
+fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster() {
     let mut sites = [site("paris", 0), site("stray", 5)];
     let mut tell = |at: usize, told| {
         let mut out = Vec::new();
-        sites[at].step(Input::Journal(told), &mut MemoryLog::default(), Now::default(), &mut out);
+        sites[at].step(Input::SharedLog(told), &mut MemoryLog::default(), Now::default(), &mut out);
         out
     };
-    // Both find an empty journal.
+    // Both find an empty shared log.
     let mut posted = Vec::new();
     for (at, position) in [(0, 1), (1, 2)] {
         let asked = tell(at, Told::Began { first: 1, last: 0, own: 0 });
-        let [Effect::Journal(Ask::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
+        let [Effect::SharedLog(Ask::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
         let site = NodeName::new(["paris", "stray"][at]);
         posted.push(Posted { position, site, message: message.clone() });
     }
@@ -70,12 +70,12 @@ impl Paris {
         let mut out = Vec::new();
         self.0.step(input, &mut self.1, Now::default(), &mut out);
         out.into_iter()
-            .filter_map(|effect| if let Effect::Journal(ask) = effect { Some(ask) } else { None })
+            .filter_map(|effect| if let Effect::SharedLog(ask) = effect { Some(ask) } else { None })
             .collect()
     }
 
     fn tell(&mut self, told: Told<'_>) -> Vec<Ask> {
-        self.step(Input::Journal(told))
+        self.step(Input::SharedLog(told))
     }
 }
 
@@ -103,7 +103,7 @@ fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
         tokyo.execute(&[b"INCR", b"n"], &mut Replies::default());
         tokyo.take_frames().next().unwrap().bytes
     });
-    paris.0.journal.as_mut().unwrap().must_save = true;
+    paris.0.shared_log.as_mut().unwrap().must_save = true;
     let snapshots = [second, first].map(|frame| {
         paris.0.learn(frame, &mut paris.1, Now::default()).unwrap();
         paris.step(Input::Tick).contains(&Ask::Save(SnapshotStep::Begin))

@@ -1,4 +1,4 @@
-//! Sites that only read the journal. They append nothing, are no members and have no links, so others do not know them, and there
+//! Sites that only read the shared log. They append nothing, are no members and have no links, so others do not know them, and there
 //! can be any number.
 
 use quipu_crdt::{NodeName, VersionVector};
@@ -8,9 +8,9 @@ use crate::log::Log;
 use crate::site::{Effect, Now};
 
 impl Site {
-    /// Returns true if the site only reads the journal. Its world must refuse all writes of clients.
+    /// Returns true if the site only reads the shared log. Its world must refuse all writes of clients.
     pub const fn only_reads(&self) -> bool {
-        matches!(&self.journal, Some(journal) if journal.only_reads)
+        matches!(&self.shared_log, Some(shared_log) if shared_log.only_reads)
     }
 
     /// Does the periodic work of a site that only reads. Expired keys are hidden, and disappear when a member removes them.
@@ -28,10 +28,10 @@ impl Site {
         if self.store.has_ids() {
             self.store.forget_ids(members, &VersionVector::default());
         }
-        if let Some(journal) = &mut self.journal {
-            // The directory can be that of a member which will write again, and whose last frames the journal lacks.
-            let _ = journal.progress.pass_known(log);
-            let needed = journal.needed(now.steady).min(self.snapshots.newest());
+        if let Some(shared_log) = &mut self.shared_log {
+            // The directory can be that of a member which will write again, and whose last frames the shared log lacks.
+            let _ = shared_log.progress.pass_known(log);
+            let needed = shared_log.needed(now.steady).min(self.snapshots.newest());
             out.push(Effect::DropLogBefore(needed));
         }
         if !self.is_loading() {

@@ -1,11 +1,11 @@
-//! Snapshots of the content beside the journal. A new site reads the newest one, and then the messages after it.
+//! Snapshots of the content beside the shared log. A new site reads the newest one, and then the messages after it.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Cursor, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{Ask, Incoming, Journal, SYNCED_AFTER, Stage};
+use super::{Ask, Incoming, SYNCED_AFTER, SharedLog, Stage};
 use crate::Site;
 use crate::log::Log;
 use crate::message::Message;
@@ -13,7 +13,7 @@ use crate::site::{Effect, Now, SnapshotStep};
 
 /// The newest snapshot.
 pub(super) struct SnapshotState {
-    /// The position up to which the snapshot covers the journal.
+    /// The position up to which the snapshot covers the shared log.
     pub(super) position: u64,
     /// The version that the snapshot had when it began.
     pub(super) version: VersionVector,
@@ -40,7 +40,7 @@ enum Step {
     Head,
     Piece(Cursor),
     End,
-    /// The journal must have the log up to this position.
+    /// The shared log must have the log up to this position.
     Waits(u64),
     Ends,
 }
@@ -72,7 +72,7 @@ impl SnapshotState {
     }
 }
 
-impl Journal {
+impl SharedLog {
     /// Notes a complete snapshot.
     pub(super) fn note_snapshot(&mut self, position: u64, version: VersionVector, is_news: bool, now: Now) {
         self.saw(&version, now);
@@ -87,7 +87,7 @@ impl Journal {
         (self.must_save, self.is_snapshot_ahead) = (false, false);
         (self.size, self.flushes) = (size, flushes);
         if let Some((before, _)) = self.covered.take_if(|(_, since)| now.steady >= *since + SYNCED_AFTER) {
-            out.push(Effect::Journal(Ask::Trim(before + 1)));
+            out.push(Effect::SharedLog(Ask::Trim(before + 1)));
         }
         self.note_snapshot(position, version, true, now);
     }
@@ -96,15 +96,15 @@ impl Journal {
 impl Site {
     /// Receives a part of the newest snapshot, or learns that there is none.
     pub(super) fn load(&mut self, part: Option<&[u8]>, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let Some(journal) = &self.journal else { return };
-        let result = match journal.stage {
+        let Some(shared_log) = &self.shared_log else { return };
+        let result = match shared_log.stage {
             Stage::Choosing => self.choose(part, now, out),
             Stage::Loading => self.load_part(part, log, now, out),
             _ => Ok(()),
         };
         if let Err(text) = result {
             out.push(Effect::Tell(NodeName::new("log"), text.into()));
-            _ = self.with_journal(|journal| journal.end_session(now.steady + GAP));
+            _ = self.with_shared_log(|shared_log| shared_log.end_session(now.steady + GAP));
         }
     }
 
@@ -113,34 +113,38 @@ impl Site {
         let is_new = self.cluster() == 0;
         let title: Option<Title<'_>> = title.map(postcard::from_bytes).transpose().map_err(|_| DAMAGED)?;
         let position = title.as_ref().map_or(0, |title| title.position);
-        self.with_journal(|journal| {
-            if journal.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.position > position) {
+        self.with_shared_log(|shared_log| {
+            if shared_log
+                .last_snapshot
+                .as_ref()
+                .is_some_and(|last_snapshot| last_snapshot.position > position)
+            {
                 // The engine has lost the newest snapshot.
-                journal.forget(now);
+                shared_log.forget(now);
             }
-            journal.is_snapshot_ahead |= position >= journal.fence;
-            journal.must_save |= journal.is_snapshot_ahead;
+            shared_log.is_snapshot_ahead |= position >= shared_log.fence;
+            shared_log.must_save |= shared_log.is_snapshot_ahead;
         });
         if let Some(title) = title {
             self.check_cluster(title.cluster).map_err(|reason| reason.text)?;
             let version = wire::decode(title.version).map_err(|_| DAMAGED)?;
             let is_known = self.store.knows(&version);
-            let Some(journal) = &mut self.journal else { return Ok(()) };
-            journal.note_snapshot(title.position, version, false, now);
-            journal.sum = title.sum;
-            if is_new || journal.must_load {
-                journal.stage = Stage::Loading;
-                out.push(Effect::Journal(Ask::LoadMore));
+            let Some(shared_log) = &mut self.shared_log else { return Ok(()) };
+            shared_log.note_snapshot(title.position, version, false, now);
+            shared_log.sum = title.sum;
+            if is_new || shared_log.must_load {
+                shared_log.stage = Stage::Loading;
+                out.push(Effect::SharedLog(Ask::LoadMore));
                 return Ok(());
             }
-            if is_known && journal.read.0 < title.position && !journal.is_snapshot_ahead {
-                (journal.read, journal.parts) = ((title.position, title.sum), Incoming::default());
+            if is_known && shared_log.read.0 < title.position && !shared_log.is_snapshot_ahead {
+                (shared_log.read, shared_log.parts) = ((title.position, title.sum), Incoming::default());
                 // The messages that were read before are not compared, so they can be lost.
-                journal.seen = journal
+                shared_log.seen = shared_log
                     .last_snapshot
                     .as_ref()
                     .map_or_else(Default::default, |last_snapshot| last_snapshot.version.clone());
-                journal.begin_progress(now);
+                shared_log.begin_progress(now);
             }
         }
         self.begin_to_read(out);
@@ -149,10 +153,10 @@ impl Site {
 
     /// Reads on behind the last message. That message comes again, to be compared.
     fn begin_to_read(&mut self, out: &mut Vec<Effect>) {
-        self.with_journal(|journal| {
-            (journal.stage, journal.must_load, journal.lacks) = (Stage::Reading, false, None);
-            let after = journal.read.0 - u64::from(journal.read.1.is_some());
-            out.push(Effect::Journal(Ask::Read(after)));
+        self.with_shared_log(|shared_log| {
+            (shared_log.stage, shared_log.must_load, shared_log.lacks) = (Stage::Reading, false, None);
+            let after = shared_log.read.0 - u64::from(shared_log.read.1.is_some());
+            out.push(Effect::SharedLog(Ask::Read(after)));
         });
     }
 
@@ -165,23 +169,23 @@ impl Site {
     ) -> Result<(), String> {
         let incarnation = ReplicaId::new(self.name(), self.rng.u64(..));
         let seed = self.rng.u64(..);
-        let Some(journal) = &mut self.journal else { return Ok(()) };
+        let Some(shared_log) = &mut self.shared_log else { return Ok(()) };
         match Message::decode(part.ok_or(DAMAGED)?).ok_or(DAMAGED)? {
             Message::SnapshotHead(head) => {
                 let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
-                journal.loading = Some(Box::new(store));
+                shared_log.loading = Some(Box::new(store));
             }
             Message::SnapshotChunk(chunk) => {
-                let store = journal.loading.as_mut().ok_or(DAMAGED)?;
+                let store = shared_log.loading.as_mut().ok_or(DAMAGED)?;
                 store.add_chunk(chunk).map_err(|error| error.to_string())?;
             }
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| DAMAGED)?;
-                let store = journal.loading.take().ok_or(DAMAGED)?;
-                let position = journal.last_snapshot.as_ref().filter(|_| !journal.is_snapshot_ahead);
-                journal.read =
-                    position.map_or((0, None), |last_snapshot| (last_snapshot.position, journal.sum));
-                journal.parts = Incoming::default();
+                let store = shared_log.loading.take().ok_or(DAMAGED)?;
+                let position = shared_log.last_snapshot.as_ref().filter(|_| !shared_log.is_snapshot_ahead);
+                shared_log.read =
+                    position.map_or((0, None), |last_snapshot| (last_snapshot.position, shared_log.sum));
+                shared_log.parts = Incoming::default();
                 if !self.use_snapshot(*store, target, log, now, out) {
                     return Err(LACKS.to_owned());
                 }
@@ -190,36 +194,38 @@ impl Site {
             }
             _ => return Err(DAMAGED.to_owned()),
         }
-        out.push(Effect::Journal(Ask::LoadMore));
+        out.push(Effect::SharedLog(Ask::LoadMore));
         Ok(())
     }
 
     /// Begins a snapshot if one is due, or ends it. Reads the newest one if that has changes which never arrived here.
-    pub(super) fn save_to_journal(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let is_first = self.peers.iter().all(|(name, peer)| !peer.is_on_journal() || *name > self.name());
+    pub(super) fn save_to_shared_log(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+        let is_first = self.peers.iter().all(|(name, peer)| !peer.is_on_shared_log() || *name > self.name());
         let may_save = !self.only_reads();
         let is_whole = !self.is_loading() && self.waiting.is_empty();
         let (least, flushes) = (self.settings.snapshot_after, self.store.flushes());
         let (lacks, closes_gap) = (self.lacks_snapshot(), self.may_close_gap(is_first, now));
-        let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
-        if lacks && now.steady >= *journal.lacks.get_or_insert(now.steady) + GAP {
-            journal.must_load = true;
-            return journal.end_session(now.steady);
+        let Some(shared_log) = self.shared_log.as_mut().filter(|shared_log| shared_log.is_open()) else {
+            return;
+        };
+        if lacks && now.steady >= *shared_log.lacks.get_or_insert(now.steady) + GAP {
+            shared_log.must_load = true;
+            return shared_log.end_session(now.steady);
         }
         if !lacks {
-            journal.lacks = None;
+            shared_log.lacks = None;
         }
-        let has_grown = journal.grown > least.max(journal.size) || journal.flushes != flushes;
-        let is_wanted = journal.must_save || is_first && has_grown;
-        let is_due = may_save && if journal.has_gap() { closes_gap } else { is_wanted };
+        let has_grown = shared_log.grown > least.max(shared_log.size) || shared_log.flushes != flushes;
+        let is_wanted = shared_log.must_save || is_first && has_grown;
+        let is_due = may_save && if shared_log.has_gap() { closes_gap } else { is_wanted };
         // An older snapshot must not take the place of one that another site has completed meanwhile.
-        let newest = journal.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position);
-        match &mut journal.saving {
-            Some(saving) if saving.position < newest && !journal.must_save => journal.saving = None,
-            None if is_due && is_whole && journal.parts.is_empty() => self.begin_snapshot(log, now, out),
-            Some(saving) if matches!(saving.step, Step::Waits(end) if journal.progress.known() >= end) => {
+        let newest = shared_log.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position);
+        match &mut shared_log.saving {
+            Some(saving) if saving.position < newest && !shared_log.must_save => shared_log.saving = None,
+            None if is_due && is_whole && shared_log.parts.is_empty() => self.begin_snapshot(log, now, out),
+            Some(saving) if matches!(saving.step, Step::Waits(end) if shared_log.progress.known() >= end) => {
                 saving.step = Step::Ends;
-                out.push(Effect::Journal(Ask::Save(SnapshotStep::End(saving.position))));
+                out.push(Effect::SharedLog(Ask::Save(SnapshotStep::End(saving.position))));
             }
             _ => {}
         }
@@ -228,21 +234,21 @@ impl Site {
     fn begin_snapshot(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
         let (version, incarnation, flushes) = (self.store.version(), self.store.id(), self.store.flushes());
-        self.with_journal(|journal| {
-            let ((position, sum), step) = (journal.read, Step::Title);
-            journal.saving = Some(Saving { position, sum, version, incarnation, flushes, step, size: 0 });
+        self.with_shared_log(|shared_log| {
+            let ((position, sum), step) = (shared_log.read, Step::Title);
+            shared_log.saving = Some(Saving { position, sum, version, incarnation, flushes, step, size: 0 });
         });
-        out.push(Effect::Journal(Ask::Save(SnapshotStep::Begin)));
+        out.push(Effect::SharedLog(Ask::Save(SnapshotStep::Begin)));
     }
 
     /// Writes the next part of the snapshot.
     pub(super) fn go_on_saving(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         self.commit(log, now);
         let (cluster, limit) = (self.cluster(), self.settings.chunk);
-        let Some(journal) = &mut self.journal else { return };
-        let Some(saving) = &mut journal.saving else { return };
+        let Some(shared_log) = &mut self.shared_log else { return };
+        let Some(saving) = &mut shared_log.saving else { return };
         if saving.step == Step::Ends {
-            return journal.end_snapshot(now, out);
+            return shared_log.end_snapshot(now, out);
         }
         if (saving.incarnation, saving.flushes) != (self.store.id(), self.store.flushes()) {
             return self.begin_snapshot(log, now, out);
@@ -270,6 +276,6 @@ impl Site {
         };
         saving.step = next;
         saving.size += part.len() as u64;
-        out.push(Effect::Journal(Ask::Save(SnapshotStep::Part(part))));
+        out.push(Effect::SharedLog(Ask::Save(SnapshotStep::Part(part))));
     }
 }

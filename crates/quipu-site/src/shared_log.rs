@@ -1,6 +1,6 @@
-//! Frames through a journal: a log that all sites share. An engine such as NATS JetStream keeps it.
+//! Frames through a shared log: a log that all sites share. An engine such as NATS JetStream keeps it.
 //!
-//! Each site appends its frames, and reads those of all others in one order. The journal takes the place of links for
+//! Each site appends its frames, and reads those of all others in one order. The shared log takes the place of links for
 //! frames and snapshots. Everything else still goes over links. These rules make it safe:
 //!
 //! - **An append names the site's previous message.** The engine refuses it if that is no longer the site's last one. So the
@@ -11,7 +11,7 @@
 //!   last message that was read. If it is another one, the site reads all messages again and appends what is missing.
 //! - **Messages are removed only if the snapshot before the newest one covers them.** Sites that were online can then read on.
 //!
-//! `engine.rs` has the requests to the engine, and `snapshot.rs` the snapshots. `cluster.rs` says to which cluster a journal belongs, and
+//! `engine.rs` has the requests to the engine, and `snapshot.rs` the snapshots. `cluster.rs` says to which cluster a shared log belongs, and
 //! `reader.rs` has the sites that only read it. `parts.rs` splits large contents, `loss.rs` handles messages that the engine has
 //! removed, and `heartbeats.rs` tells which members are absent.
 
@@ -44,10 +44,10 @@ use loss::Loss;
 use parts::{Incoming, Outgoing, Received};
 use snapshot::{Saving, SnapshotState};
 
-/// The beginning of the address of a site that uses a journal. The world decides about the rest.
-pub const ON_JOURNAL: &str = "log:";
+/// The beginning of the address of a site that uses a shared log. The world decides about the rest.
+pub const ON_SHARED_LOG: &str = "log:";
 
-/// The name under which a message goes to all sites that only read the journal.
+/// The name under which a message goes to all sites that only read the shared log.
 pub const READERS: &str = "";
 
 /// Approximate size of the frames in one message, in bytes.
@@ -62,16 +62,16 @@ const AGAIN: std::ops::Range<u64> = 100..500;
 /// Time after which an engine has its messages on disk, in milliseconds. Until then, the sites must be able to append them again.
 const SYNCED_AFTER: u64 = 300_000;
 
-/// The journal as a site sees it.
+/// The shared log as a site sees it.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub(crate) struct Journal {
+pub(crate) struct SharedLog {
     /// True if the site appends nothing.
     only_reads: bool,
     stage: Stage,
-    /// The frames of the journal, as if it were a site. It gets another incarnation in each session.
+    /// The frames of the shared log, as if it were a site. It gets another incarnation in each session.
     progress: Progress,
     incarnation: u64,
-    /// The changes that were read in the journal. What was only appended can be lost when a session ends.
+    /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
     seen: VersionVector,
     /// The position of the last message that was read, and its checksum if it is known.
     read: (u64, Option<u32>),
@@ -85,7 +85,7 @@ pub(crate) struct Journal {
     fence: u64,
     /// The site whose message was the first one of all. It founds the cluster, unless it belongs to one already.
     founder: Option<NodeName>,
-    /// The number of the cluster to which the journal belongs, or 0 if it is not known yet. Messages of others are ignored.
+    /// The number of the cluster to which the shared log belongs, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
     /// The newest frames in the message that is being appended, and true if it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
@@ -102,7 +102,7 @@ pub(crate) struct Journal {
     is_snapshot_ahead: bool,
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
-    /// True if the journal lacks changes that the log no longer has. Only a snapshot can bring them.
+    /// True if the shared log lacks changes that the log no longer has. Only a snapshot can bring them.
     must_save: bool,
     saving: Option<Saving>,
     /// [`Store::flushes`] when the newest snapshot began. A new site could not apply the flushes since then.
@@ -116,7 +116,7 @@ pub(crate) struct Journal {
     covered: Option<(u64, u64)>,
     /// The next time at which the site does something by itself.
     next: u64,
-    /// The position of this site's log up to which the journal has certainly kept everything, the next such position, and its time.
+    /// The position of this site's log up to which the shared log has certainly kept everything, the next such position, and its time.
     kept: (u64, u64, u64),
 }
 
@@ -149,7 +149,7 @@ struct Head<'a> {
     last_snapshot: Option<(u64, &'a Bytes)>,
 }
 
-impl Journal {
+impl SharedLog {
     pub(crate) fn new(only_reads: bool) -> Self {
         Self {
             only_reads,
@@ -190,12 +190,12 @@ impl Journal {
         self.stage == Stage::Open
     }
 
-    /// Returns the position of the site's log up to which the journal has everything.
+    /// Returns the position of the site's log up to which the shared log has everything.
     pub(crate) const fn known(&self) -> u64 {
         self.progress.known()
     }
 
-    /// Returns the position of the site's log from which the journal may need frames again.
+    /// Returns the position of the site's log from which the shared log may need frames again.
     pub(crate) fn needed(&mut self, now: u64) -> u64 {
         let (kept, next, since) = self.kept;
         if now >= since + SYNCED_AFTER {
@@ -204,13 +204,13 @@ impl Journal {
         kept
     }
 
-    /// Notes that the journal has these changes.
+    /// Notes that the shared log has these changes.
     fn has(&mut self, version: &VersionVector, now: Now) {
-        let incarnation = ReplicaId::new(NodeName::new(ON_JOURNAL), self.incarnation);
+        let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress.has(incarnation, version, now.steady, now.steady);
     }
 
-    /// Notes changes that were read in the journal or in its snapshot.
+    /// Notes changes that were read in the shared log or in its snapshot.
     fn saw(&mut self, version: &VersionVector, now: Now) {
         self.seen.join(version);
         self.has(version, now);
@@ -240,7 +240,7 @@ impl Journal {
     /// Appends the next part of the content that is under way. Returns false if there is none.
     fn append(&mut self, now: Now, out: &mut Vec<Effect>) -> bool {
         let Some(part) = self.outgoing.next(now.steady) else { return false };
-        out.push(Effect::Journal(Ask::Append(self.own, part)));
+        out.push(Effect::SharedLog(Ask::Append(self.own, part)));
         true
     }
 
@@ -270,83 +270,85 @@ impl Journal {
 }
 
 impl Site {
-    /// Returns the position of the log up to which the journal has everything, if the site uses one that can be reached.
-    pub fn known_to_journal(&self) -> Option<u64> {
-        self.journal.as_ref().filter(|journal| journal.is_open()).map(Journal::known)
+    /// Returns the position of the log up to which the shared log has everything, if the site uses one that can be reached.
+    pub fn known_to_shared_log(&self) -> Option<u64> {
+        self.shared_log.as_ref().filter(|shared_log| shared_log.is_open()).map(SharedLog::known)
     }
 
     /// Takes an answer of the engine.
-    pub(crate) fn hear_journal(
+    pub(crate) fn hear_shared_log(
         &mut self,
         told: Told<'_>,
         log: &mut impl Log,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
-        let Some(journal) = &mut self.journal else { return };
+        let Some(shared_log) = &mut self.shared_log else { return };
         match told {
-            Told::Failed => journal.end_session(now.steady + self.rng.u64(AGAIN)),
+            Told::Failed => shared_log.end_session(now.steady + self.rng.u64(AGAIN)),
             Told::Began { first, last, own } => {
-                journal.begin_progress(now);
-                if journal.read.0 > last || journal.read.0 < first {
-                    journal.forget(now);
+                shared_log.begin_progress(now);
+                if shared_log.read.0 > last || shared_log.read.0 < first {
+                    shared_log.forget(now);
                 }
-                (journal.loss.until, journal.own, journal.stage) = (first - 1, own, Stage::Fencing);
-                if journal.loss.read > last {
-                    journal.loss.read = 0;
+                (shared_log.loss.until, shared_log.own, shared_log.stage) = (first - 1, own, Stage::Fencing);
+                if shared_log.loss.read > last {
+                    shared_log.loss.read = 0;
                 }
-                journal.parts.refresh(now.steady);
-                if journal.only_reads {
+                shared_log.parts.refresh(now.steady);
+                if shared_log.only_reads {
                     // A snapshot can cover the last message.
-                    (journal.stage, journal.fence) = (Stage::Choosing, last + 1);
-                    return out.push(Effect::Journal(Ask::Load));
+                    (shared_log.stage, shared_log.fence) = (Stage::Choosing, last + 1);
+                    return out.push(Effect::SharedLog(Ask::Load));
                 }
                 let founded = if last == 0 { self.rng.u64(1..) } else { 0 };
-                let content = self.journal_head(founded);
-                self.with_journal(|journal| journal.append_all(content, VersionVector::default(), now, out));
+                let content = self.shared_log_head(founded);
+                self.with_shared_log(|shared_log| {
+                    shared_log.append_all(content, VersionVector::default(), now, out)
+                });
             }
             Told::Appended(position) => self.note_appended(position, log, now, out),
-            Told::Read(messages) => self.read_journal(messages, log, now, out),
+            Told::Read(messages) => self.read_shared_log(messages, log, now, out),
             Told::Part(part) => self.load(part, log, now, out),
             Told::Saved => self.go_on_saving(log, now, out),
             Told::Room => self.publish(log, now, out),
-            Told::Removed(position) => journal.note_removed(position),
+            Told::Removed(position) => shared_log.note_removed(position),
         }
     }
 
-    fn with_journal<T>(&mut self, act: impl FnOnce(&mut Journal) -> T) -> Option<T> {
-        self.journal.as_mut().map(act)
+    fn with_shared_log<T>(&mut self, act: impl FnOnce(&mut SharedLog) -> T) -> Option<T> {
+        self.shared_log.as_mut().map(act)
     }
 
     /// Does the periodic work.
-    pub(crate) fn tend_journal(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let Some(journal) = &mut self.journal else { return };
-        if journal.stage == Stage::Away && now.steady >= journal.next {
-            journal.stage = Stage::Beginning;
-            out.push(Effect::Journal(Ask::Begin));
+    pub(crate) fn tend_shared_log(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+        let Some(shared_log) = &mut self.shared_log else { return };
+        if shared_log.stage == Stage::Away && now.steady >= shared_log.next {
+            shared_log.stage = Stage::Beginning;
+            out.push(Effect::SharedLog(Ask::Begin));
         }
-        if journal.is_open() {
-            journal.parts.drop_abandoned(now.steady);
+        if shared_log.is_open() {
+            shared_log.parts.drop_abandoned(now.steady);
         }
         self.check_gap(now, out);
         self.watch_absent();
         self.publish(log, now, out);
-        self.save_to_journal(log, now, out);
+        self.save_to_shared_log(log, now, out);
     }
 
     /// Returns the beginning of a message's content. A site without a cluster names the one that it would found.
-    fn journal_head(&mut self, founded: u64) -> Vec<u8> {
+    fn shared_log_head(&mut self, founded: u64) -> Vec<u8> {
         let (cluster, incarnation) = (self.cluster(), self.store.id());
         let cluster = if cluster == 0 { founded } else { cluster };
         let time = self.store.now();
-        let number = self.with_journal(|journal| {
-            journal.messages += 1;
-            journal.heartbeats.note_made(journal.messages, time);
-            journal.messages
+        let number = self.with_shared_log(|shared_log| {
+            shared_log.messages += 1;
+            shared_log.heartbeats.note_made(shared_log.messages, time);
+            shared_log.messages
         });
         let number = number.unwrap_or_default();
         let last_snapshot =
-            self.journal.as_mut().and_then(|journal| journal.last_snapshot.as_ref()?.to_announce());
+            self.shared_log.as_mut().and_then(|shared_log| shared_log.last_snapshot.as_ref()?.to_announce());
         let last_snapshot =
             last_snapshot.as_ref().map(|(position, version)| (*position, Bytes::new(version)));
         postcard::to_allocvec(&Head { cluster, incarnation, number, last_snapshot })
@@ -354,86 +356,88 @@ impl Site {
     }
 
     fn note_appended(&mut self, position: u64, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let Some(journal) = &mut self.journal else { return };
-        journal.own = position;
-        journal.outgoing.acknowledge(now.steady);
-        if journal.append(now, out) {
+        let Some(shared_log) = &mut self.shared_log else { return };
+        shared_log.own = position;
+        shared_log.outgoing.acknowledge(now.steady);
+        if shared_log.append(now, out) {
             return;
         }
-        if let Some((version, announces)) = journal.appending.take() {
-            journal.has(&version, now);
-            if let Some(last_snapshot) = journal.last_snapshot.as_mut().filter(|_| announces) {
+        if let Some((version, announces)) = shared_log.appending.take() {
+            shared_log.has(&version, now);
+            if let Some(last_snapshot) = shared_log.last_snapshot.as_mut().filter(|_| announces) {
                 last_snapshot.is_news = false;
             }
         }
-        if journal.stage == Stage::Fencing {
-            (journal.stage, journal.fence) = (Stage::Choosing, position);
-            out.push(Effect::Journal(Ask::Load));
+        if shared_log.stage == Stage::Fencing {
+            (shared_log.stage, shared_log.fence) = (Stage::Choosing, position);
+            out.push(Effect::SharedLog(Ask::Load));
         }
         // Clients may wait for this.
         out.push(Effect::Confirmed);
         self.publish(log, now, out);
     }
 
-    /// Appends the frames that the journal lacks.
+    /// Appends the frames that the shared log lacks.
     fn publish(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        let is_ready =
-            |journal: &Journal| journal.is_open() && journal.appending.is_none() && !journal.only_reads;
-        if !self.journal.as_ref().is_some_and(is_ready) {
+        let is_ready = |shared_log: &SharedLog| {
+            shared_log.is_open() && shared_log.appending.is_none() && !shared_log.only_reads
+        };
+        if !self.shared_log.as_ref().is_some_and(is_ready) {
             return;
         }
         self.commit(log, now);
         let (me, until, version) = (self.name(), self.sendable(log), self.store.version());
-        let Some(journal) = &mut self.journal else { return };
+        let Some(shared_log) = &mut self.shared_log else { return };
         let (mut frames, mut last) = (Vec::new(), VersionVector::default());
         let mut add = |frame: &Frame| {
             let bytes = std::mem::take(&mut frames);
             frames = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&up_to(frame));
         };
-        let sent = journal.progress.next(log, (me, until), now.steady, journal.outgoing.batch(), &mut add);
-        if sent.is_err() || journal.progress.lacks_forgotten(log, &version) {
-            journal.must_save = true;
+        let sent =
+            shared_log.progress.next(log, (me, until), now.steady, shared_log.outgoing.batch(), &mut add);
+        if sent.is_err() || shared_log.progress.lacks_forgotten(log, &version) {
+            shared_log.must_save = true;
         }
-        let announces = journal.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
-        if !frames.is_empty() || announces || journal.is_heartbeat_due(now.steady) {
-            let content = [self.journal_head(0), frames].concat();
-            self.with_journal(|journal| journal.append_all(content, last, now, out));
+        let announces = shared_log.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
+        if !frames.is_empty() || announces || shared_log.is_heartbeat_due(now.steady) {
+            let content = [self.shared_log_head(0), frames].concat();
+            self.with_shared_log(|shared_log| shared_log.append_all(content, last, now, out));
         }
     }
 
-    fn read_journal(&mut self, messages: &[Posted], log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    fn read_shared_log(&mut self, messages: &[Posted], log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
         for posted in messages {
             let sum = crc32fast::hash(&posted.message);
-            let Some(journal) = &mut self.journal else { return };
-            if posted.position == journal.read.0 && journal.read.1.is_some_and(|before| before != sum) {
-                let is_copied = journal
+            let Some(shared_log) = &mut self.shared_log else { return };
+            if posted.position == shared_log.read.0 && shared_log.read.1.is_some_and(|before| before != sum) {
+                let is_copied = shared_log
                     .last_snapshot
                     .as_ref()
                     .is_some_and(|last_snapshot| last_snapshot.position == posted.position);
-                journal.forget(now);
-                (journal.is_snapshot_ahead, journal.loss.read) = (is_copied, 0);
-                return journal.end_session(now.steady);
+                shared_log.forget(now);
+                (shared_log.is_snapshot_ahead, shared_log.loss.read) = (is_copied, 0);
+                return shared_log.end_session(now.steady);
             }
-            if posted.position <= journal.read.0 {
+            if posted.position <= shared_log.read.0 {
                 continue;
             }
             if posted.position == 1 {
-                journal.founder = Some(posted.site);
+                shared_log.founder = Some(posted.site);
             }
-            journal.heartbeats.note_site(posted.site, self.store.now());
-            let Some(content) = journal.complete(posted, sum, now) else { continue };
+            shared_log.heartbeats.note_site(posted.site, self.store.now());
+            let Some(content) = shared_log.complete(posted, sum, now) else { continue };
             if let Err(reason) = self.learn_all(&content, log, now) {
                 out.push(Effect::Tell(NodeName::new("log"), reason.text.into()));
                 // An operator must act.
-                self.with_journal(|journal| journal.end_session(now.steady + 10 * AGAIN.end));
+                self.with_shared_log(|shared_log| shared_log.end_session(now.steady + 10 * AGAIN.end));
                 return;
             }
         }
         self.arrive(now, out);
         self.open_if_complete();
-        let after = self.journal.as_ref().filter(|journal| journal.stage >= Stage::Reading);
-        out.extend(after.map(|journal| Effect::Journal(Ask::Read(journal.read.0))));
+        let after = self.shared_log.as_ref().filter(|shared_log| shared_log.stage >= Stage::Reading);
+        out.extend(after.map(|shared_log| Effect::SharedLog(Ask::Read(shared_log.read.0))));
     }
 
     /// Applies the frames of a message.
@@ -441,27 +445,28 @@ impl Site {
         let damaged = |_| Reason { text: "a damaged message".to_owned(), is_for_both: false };
         let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(damaged)?;
         self.check_cluster(head.cluster)?;
-        if self.journal.as_ref().is_some_and(|journal| ![0, journal.owner].contains(&head.cluster)) {
+        if self.shared_log.as_ref().is_some_and(|shared_log| ![0, shared_log.owner].contains(&head.cluster)) {
             return Ok(());
         }
-        let is_news = |journal: &Journal| journal.read.0 + u64::from(journal.only_reads) > journal.fence;
-        let is_news = self.journal.as_ref().is_some_and(is_news);
+        let is_news =
+            |shared_log: &SharedLog| shared_log.read.0 + u64::from(shared_log.only_reads) > shared_log.fence;
+        let is_news = self.shared_log.as_ref().is_some_and(is_news);
         // The first part of the snapshot has told what was there when the session began.
         if let Some((position, version)) = head.last_snapshot.filter(|_| is_news) {
             let version = wire::decode(version).map_err(|_| damaged(postcard::Error::SerdeDeCustom))?;
-            self.with_journal(|journal| journal.note_snapshot(position, version, false, now));
+            self.with_shared_log(|shared_log| shared_log.note_snapshot(position, version, false, now));
         }
         let (mut last, is_own) = (VersionVector::default(), head.incarnation == self.store.id());
         if is_own {
-            self.with_journal(|journal| journal.heartbeats.note_own(head.number));
+            self.with_shared_log(|shared_log| shared_log.heartbeats.note_own(head.number));
         }
         while !rest.is_empty() {
             let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).map_err(damaged)?;
             rest = more;
             let frame = Frame::from_bytes(bytes.to_vec())?;
-            let journal = self.journal.as_ref();
-            let seen = journal
-                .map_or(0, |journal| journal.seen.of(frame.incarnation))
+            let shared_log = self.shared_log.as_ref();
+            let seen = shared_log
+                .map_or(0, |shared_log| shared_log.seen.of(frame.incarnation))
                 .max(last.of(frame.incarnation));
             // A message that comes late can follow others that the engine has lost.
             if frame.first <= seen + 1 {
@@ -471,7 +476,7 @@ impl Site {
                 self.learn(frame.bytes, log, now)?;
             }
         }
-        self.with_journal(|journal| journal.saw(&last, now));
+        self.with_shared_log(|shared_log| shared_log.saw(&last, now));
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The engine that keeps the journal, as the machine sees it.
+//! The engine that keeps the shared log, as the machine sees it.
 
 use quipu_crdt::NodeName;
 
@@ -9,7 +9,7 @@ use crate::site::SnapshotStep;
 pub enum Ask {
     /// Begin a session. The world no longer answers earlier requests.
     Begin,
-    /// Append a message of this site if its last one has this position. 0 means that the journal has none.
+    /// Append a message of this site if its last one has this position. 0 means that the shared log has none.
     Append(u64, Vec<u8>),
     /// Read the messages after this position, and wait until there is one.
     Read(u64),
@@ -28,11 +28,11 @@ pub enum Ask {
 pub enum Told<'a> {
     /// The session has begun.
     Began {
-        /// The position of the first message that the journal still has, or the next position if it has none.
+        /// The position of the first message that the shared log still has, or the next position if it has none.
         first: u64,
         /// The position of the last message, or 0.
         last: u64,
-        /// The position of this site's last message, or 0 if the journal has none.
+        /// The position of this site's last message, or 0 if the shared log has none.
         own: u64,
     },
     /// The message has this position.
@@ -51,7 +51,7 @@ pub enum Told<'a> {
     Removed(u64),
 }
 
-/// A message of the journal.
+/// A message of the shared log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Posted {
     /// The position, which grows by 1 from message to message.

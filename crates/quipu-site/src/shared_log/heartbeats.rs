@@ -1,13 +1,13 @@
-//! Signs of incarnation in the journal, which tell what a member without a link can know.
+//! Signs of incarnation in the shared log, which tell what a member without a link can know.
 //!
-//! Such a member could still read the journal, and extend a TTL. So a site that lacks a link to any member appends a message
+//! Such a member could still read the shared log, and extend a TTL. So a site that lacks a link to any member appends a message
 //! at least every two seconds. A member that has neither a link nor recent messages receives nothing.
 
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use super::Journal;
+use super::SharedLog;
 
 /// The first format whose releases append heartbeats.
 pub(crate) const HEARTBEATS: u8 = 6;
@@ -46,7 +46,7 @@ impl Heartbeats {
     }
 }
 
-impl Journal {
+impl SharedLog {
     /// Notes the members, and whether one of them has no link.
     pub(crate) fn tend_heartbeats(&mut self, members: &[NodeName], is_wanted: bool, time: u64) {
         self.heartbeats.heard.retain(|name, _| members.contains(name));
@@ -60,14 +60,14 @@ impl Journal {
         self.heartbeats.is_wanted && now >= self.outgoing.latest + INTERVAL
     }
 
-    /// Returns the time since which the journal has brought a member nothing from this site.
+    /// Returns the time since which the shared log has brought a member nothing from this site.
     pub(crate) fn silent_since(&self, name: NodeName) -> u64 {
         let heard = self.heartbeats.heard.get(&name).map_or(0, |heard| heard + INTERVAL);
         // Without a session, the member's messages do not arrive here, but this site appends nothing either.
         if self.is_open() { heard } else { heard.max(self.heartbeats.open_until) }
     }
 
-    /// Returns the time up to which [`Journal::silent_since`] is known to hold.
+    /// Returns the time up to which [`SharedLog::silent_since`] is known to hold.
     pub(crate) fn known_until(&self, time: u64) -> u64 {
         if self.is_open() { self.heartbeats.read_until.min(time) } else { time }
     }

@@ -1,4 +1,4 @@
-//! `--log`: frames through a journal that NATS JetStream keeps, in place of connections between sites.
+//! `--log`: frames through a shared log that NATS JetStream keeps, in place of connections between sites.
 //!
 //! The site's machine says what to append and to read. This module carries it out, one session after the other: when a connection
 //! ends or a request fails, the machine begins a new one. `nats.rs` has the requests, and `tunnel.rs` the links for everything that
@@ -23,7 +23,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_nats::Subject;
-use quipu_site::{Ask, IN_SYNC, Input, Log, ON_JOURNAL, Told};
+use quipu_site::{Ask, IN_SYNC, Input, Log, ON_SHARED_LOG, Told};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -74,7 +74,7 @@ impl SharedLog {
     /// Returns the address under which the members of the cluster know a site. It has also the one for connections, because a
     /// cluster can change between these and the log. Nobody knows a server that only reads.
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
-        if self.only_reads { ON_JOURNAL.to_owned() } else { format!("{ON_JOURNAL}{direct}/{site}") }
+        if self.only_reads { ON_SHARED_LOG.to_owned() } else { format!("{ON_SHARED_LOG}{direct}/{site}") }
     }
 
     /// Returns an address as messages show it: only the name if the site uses a log.
@@ -89,7 +89,7 @@ impl SharedLog {
 
     /// Returns the site's name and the address for connections, if the site uses a log.
     pub(crate) fn parse(address: &str) -> Option<(&str, &str)> {
-        let (direct, site) = address.strip_prefix(ON_JOURNAL)?.split_once('/')?;
+        let (direct, site) = address.strip_prefix(ON_SHARED_LOG)?.split_once('/')?;
         Some((site, direct))
     }
 }
@@ -132,7 +132,7 @@ async fn offer_room(server: Rc<Handle>) {
     // The sender lives as long as the server.
     while news.changed().await.is_ok() {
         wait_for_script(&server).await;
-        server.borrow_mut().step(Input::Journal(Told::Room));
+        server.borrow_mut().step(Input::SharedLog(Told::Room));
     }
 }
 
@@ -208,18 +208,18 @@ async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) -> Result
 /// Passes an answer to the site's machine. The store must not change before the end of a script.
 async fn tell(server: &Rc<Handle>, told: Told<'_>) {
     wait_for_script(server).await;
-    server.borrow_mut().step(Input::Journal(told));
+    server.borrow_mut().step(Input::SharedLog(told));
 }
 
 impl Shard {
     /// Returns true if the shared log can be reached, and the number of bytes that it lacks of this site's log.
     fn shared_log_state(&self) -> (bool, u64) {
-        let known = self.site.known_to_journal();
+        let known = self.site.known_to_shared_log();
         (known.is_some(), self.log.end().saturating_sub(known.unwrap_or(self.log.begin())))
     }
 
     fn follows_shared_log(&self) -> bool {
-        self.site.known_to_journal().is_some() && !self.site.has_journal_gap()
+        self.site.known_to_shared_log().is_some() && !self.site.has_shared_log_gap()
     }
 }
 
@@ -252,8 +252,8 @@ impl Server {
     }
 
     /// Returns true if writes need the log that all sites share, and it cannot be reached.
-    pub(crate) fn lacks_journal(&self) -> bool {
-        self.config.fsync == Fsync::Log && self.site.known_to_journal().is_none()
+    pub(crate) fn lacks_shared_log(&self) -> bool {
+        self.config.fsync == Fsync::Log && self.site.known_to_shared_log().is_none()
     }
 
     /// Notes a site that accepts writes, if this one only reads.
@@ -310,7 +310,7 @@ impl Session {
             self.finish();
             // A process that was killed can still append while this session begins, so another one of the same name is only
             // reported later.
-            let has_worked = server.borrow().site.known_to_journal().is_some();
+            let has_worked = server.borrow().site.known_to_shared_log().is_some();
             server.borrow_mut().stats.shared_log_failures += u64::from(has_worked);
             let is_twin = has_worked && error.kind == Kind::Twin;
             self.backs_off.set(is_twin || error.kind == Kind::Refused);

@@ -1,6 +1,6 @@
 //! Links through NATS: a stream of bytes between two sites, as messages with numbers.
 //!
-//! The frames of sites that use a journal do not need links, but reports, requests to homes and published messages do.
+//! The frames of sites that use a shared log do not need links, but reports, requests to homes and published messages do.
 //!
 //! Each message asks for a reply, which never comes. But if the other process has ended, NATS answers at once that nobody listens.
 

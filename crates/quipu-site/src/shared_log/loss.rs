@@ -5,7 +5,7 @@
 
 use quipu_crdt::NodeName;
 
-use super::{Journal, Stage};
+use super::{SharedLog, Stage};
 use crate::Site;
 use crate::site::{Effect, IN_SYNC, Now};
 
@@ -22,13 +22,13 @@ pub(super) struct Loss {
     pub(super) until: u64,
     /// The position up to which this site has the content of every message.
     pub(super) read: u64,
-    /// The value of `until` at which the site last read the journal again.
+    /// The value of `until` at which the site last read the shared log again.
     reread: u64,
     /// The time at which the gap was found. The wall clock is the store's.
     since: Option<Now>,
 }
 
-impl Journal {
+impl SharedLog {
     pub(super) fn has_gap(&self) -> bool {
         self.loss.until > self.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position)
     }
@@ -49,46 +49,48 @@ impl Journal {
 }
 
 impl Site {
-    /// Returns true if the site uses a journal that lacks messages which no snapshot covers.
-    pub fn has_journal_gap(&self) -> bool {
-        self.journal.as_ref().is_some_and(Journal::has_gap)
+    /// Returns true if the site uses a shared log that lacks messages which no snapshot covers.
+    pub fn has_shared_log_gap(&self) -> bool {
+        self.shared_log.as_ref().is_some_and(SharedLog::has_gap)
     }
 
     /// Returns true if the newest snapshot has changes that this site lacks.
     pub(super) fn lacks_snapshot(&self) -> bool {
-        let last_snapshot = self.journal.as_ref().and_then(|journal| journal.last_snapshot.as_ref());
+        let last_snapshot = self.shared_log.as_ref().and_then(|shared_log| shared_log.last_snapshot.as_ref());
         last_snapshot.is_some_and(|last_snapshot| !self.store.knows(&last_snapshot.version))
     }
 
     /// Notes how far the site has everything, and reports the beginning and the end of a gap.
     pub(super) fn check_gap(&mut self, now: Now, out: &mut Vec<Effect>) {
         let lacks = self.lacks_snapshot();
-        let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_open()) else { return };
+        let Some(shared_log) = self.shared_log.as_mut().filter(|shared_log| shared_log.is_open()) else {
+            return;
+        };
         let mut tell = |text: &'static str| out.push(Effect::Tell(NodeName::new("log"), text.into()));
-        if !journal.has_gap() {
+        if !shared_log.has_gap() {
             if !lacks {
-                journal.loss.read = journal.read.0.max(journal.loss.until);
+                shared_log.loss.read = shared_log.read.0.max(shared_log.loss.until);
             }
-            if journal.loss.since.take().is_some() {
+            if shared_log.loss.since.take().is_some() {
                 tell(IN_SYNC);
             }
-        } else if journal.has_missed() && journal.loss.reread < journal.loss.until {
+        } else if shared_log.has_missed() && shared_log.loss.reread < shared_log.loss.until {
             // A new session finds the newest snapshot, and appends the lost frames that this site has.
-            journal.loss.reread = journal.loss.until;
-            journal.forget(now);
-            journal.end_session(now.steady);
+            shared_log.loss.reread = shared_log.loss.until;
+            shared_log.forget(now);
+            shared_log.end_session(now.steady);
         } else {
-            journal.loss.since.get_or_insert(Now { wall: self.store.now(), ..now });
+            shared_log.loss.since.get_or_insert(Now { wall: self.store.now(), ..now });
             tell(LOST);
         }
     }
 
     /// Returns true if this site may write the snapshot that closes a gap. `is_first` is true for the site that usually writes them.
     pub(super) fn may_close_gap(&mut self, is_first: bool, now: Now) -> bool {
-        let Some(journal) = &self.journal else { return false };
-        let Some(since) = journal.loss.since else { return false };
+        let Some(shared_log) = &self.shared_log else { return false };
+        let Some(since) = shared_log.loss.since else { return false };
         let has_waited = now.steady >= since.steady + DELAY;
-        if !journal.has_missed() {
+        if !shared_log.has_missed() {
             return is_first || has_waited;
         }
         let mut others = self.others();
