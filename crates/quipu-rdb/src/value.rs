@@ -117,7 +117,7 @@ pub enum Value {
     /// The fields of a hash, each before its value. Expiries of fields are left out.
     Hash(Texts),
     /// The members of a sorted set, and their scores.
-    Scores(Texts, Vec<f64>),
+    SortedSet(Texts, Vec<f64>),
     /// A stream.
     Stream(Stream),
 }
@@ -140,7 +140,7 @@ impl Value {
                     scores.push(f64::from_le_bytes(rest.array()?));
                 }
                 let is_sound = !scores.iter().any(|score| score.is_nan());
-                is_sound.then_some(Self::Scores(members, scores))?
+                is_sound.then_some(Self::SortedSet(members, scores))?
             }
             mark::LIST_OF_ZIPLISTS | mark::LIST_OF_LISTPACKS => Self::List(nodes(&mut rest, kind)?),
             mark::HASH_OF_VALKEY if version >= VALKEY => {
@@ -240,7 +240,7 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         for [member, _] in members {
             texts.push_element(*member);
         }
-        return Some(Value::Scores(texts, scores));
+        return Some(Value::SortedSet(texts, scores));
     }
     let is_whole = elements.len().is_multiple_of(2);
     texts.push_all(&elements);

@@ -44,7 +44,7 @@ fn text(value: Value) -> String {
                 texts.as_chunks().0.iter().map(|[name, value]| (name, value)).collect();
             format!("{pairs:?}")
         }
-        Value::Scores(texts, scores) => {
+        Value::SortedSet(texts, scores) => {
             let members: BTreeMap<_, _> =
                 texts.iter().map(|text| text.escape_ascii().to_string()).zip(scores).collect();
             format!("{members:?}")

@@ -234,7 +234,7 @@ impl Change<'_> {
     pub(crate) fn part(&self) -> Option<Kind> {
         match self {
             Self::Add { .. } | Self::Remove { .. } => Some(Kind::Set),
-            Self::Part { change: AnyChange::Scores(_), .. } => Some(Kind::Scores),
+            Self::Part { change: AnyChange::SortedSet(_), .. } => Some(Kind::SortedSet),
             Self::Part { change: AnyChange::List(_), .. } => Some(Kind::List),
             _ => self.field().map(|_| Kind::Hash),
         }

@@ -23,7 +23,7 @@ use crate::object::{Image, MoreImage, Object, chunk_of};
 use crate::scalar::{Scalar, Shown, Steps, Text};
 use crate::slab::Slab;
 use crate::tally::Packed;
-use crate::types::{AnySnapshot, COPIED, Fields, Kind, List, Members, Part, Scores, Typed};
+use crate::types::{AnySnapshot, COPIED, Fields, Kind, List, Members, Part, SortedSet, Typed};
 
 /// The part of a key that the table stores.
 #[derive(Clone, Copy)]
@@ -43,7 +43,7 @@ pub(crate) enum Form {
     Many,
     Hash,
     Set,
-    Scores,
+    SortedSet,
     List,
     Object,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Contents {
     many: Slab<Option<Box<[Packed]>>>,
     hashes: Slab<Fields>,
     sets: Slab<Members>,
-    scores: Slab<Scores>,
+    scores: Slab<SortedSet>,
     lists: Slab<List>,
     objects: Slab<Option<Box<Object>>>,
 }
@@ -72,7 +72,7 @@ pub(crate) enum Content<'a> {
     /// A set, and nothing else.
     Set(&'a Members),
     /// A sorted set, and nothing else.
-    Scores(&'a Scores),
+    SortedSet(&'a SortedSet),
     /// A list, and nothing else.
     List(&'a List),
     Object(&'a Object),
@@ -93,7 +93,7 @@ impl Contents {
             Form::Many => Content::Tallies(self.many.get(cell)?.as_ref()?),
             Form::Hash => Content::Hash(self.hashes.get(cell)?),
             Form::Set => Content::Set(self.sets.get(cell)?),
-            Form::Scores => Content::Scores(self.scores.get(cell)?),
+            Form::SortedSet => Content::SortedSet(self.scores.get(cell)?),
             Form::List => Content::List(self.lists.get(cell)?),
             Form::Object => Content::Object(self.objects.get(cell)?.as_deref()?),
         })
@@ -111,7 +111,7 @@ impl Contents {
                     Form::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
                     Form::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
                     Form::Many => self.many.get_mut(cell)?.as_deref_mut(),
-                    Form::Hash | Form::Set | Form::Scores | Form::List | Form::Object => None,
+                    Form::Hash | Form::Set | Form::SortedSet | Form::List | Form::Object => None,
                 }
             }
         }
@@ -143,9 +143,9 @@ impl Contents {
     }
 
     /// Returns a sorted set, if there is nothing else under its key.
-    pub(crate) fn scores_mut(&mut self, short: Short) -> Option<&mut Scores> {
+    pub(crate) fn scores_mut(&mut self, short: Short) -> Option<&mut SortedSet> {
         match short {
-            Short::Elsewhere(Form::Scores, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
+            Short::Elsewhere(Form::SortedSet, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
             _ => None,
         }
     }
@@ -186,7 +186,7 @@ impl Contents {
         {
             return self.insert_set(std::mem::take(members));
         }
-        if kind == Some(Kind::Scores)
+        if kind == Some(Kind::SortedSet)
             && let Some(scores) = object.parts.find_mut()
         {
             return self.insert_scores(std::mem::take(scores));
@@ -207,8 +207,8 @@ impl Contents {
         Short::Elsewhere(Form::Set, self.sets.insert(members).to_le_bytes())
     }
 
-    pub(crate) fn insert_scores(&mut self, scores: Scores) -> Short {
-        Short::Elsewhere(Form::Scores, self.scores.insert(scores).to_le_bytes())
+    pub(crate) fn insert_scores(&mut self, scores: SortedSet) -> Short {
+        Short::Elsewhere(Form::SortedSet, self.scores.insert(scores).to_le_bytes())
     }
 
     pub(crate) fn insert_list(&mut self, list: List) -> Short {
@@ -226,7 +226,7 @@ impl Contents {
                 Form::Many => _ = self.many.take(cell),
                 Form::Hash => _ = self.hashes.take(cell),
                 Form::Set => _ = self.sets.take(cell),
-                Form::Scores => _ = self.scores.take(cell),
+                Form::SortedSet => _ = self.scores.take(cell),
                 Form::List => _ = self.lists.take(cell),
                 Form::Object => _ = self.objects.take(cell),
             }
@@ -249,7 +249,7 @@ impl Contents {
                 Form::Object => return self.objects.take(cell).unwrap_or_default(),
                 Form::Hash => return Object::of_part(self.hashes.take(cell)).into(),
                 Form::Set => return Object::of_part(self.sets.take(cell)).into(),
-                Form::Scores => return Object::of_part(self.scores.take(cell)).into(),
+                Form::SortedSet => return Object::of_part(self.scores.take(cell)).into(),
                 Form::List => return Object::of_part(self.lists.take(cell)).into(),
                 _ => {}
             }
@@ -290,7 +290,7 @@ impl<'a> Content<'a> {
             Self::Tallies(_) => Some(Kind::String),
             Self::Hash(fields) => fields.is_shown().then_some(Kind::Hash),
             Self::Set(members) => members.is_shown().then_some(Kind::Set),
-            Self::Scores(scores) => scores.is_shown().then_some(Kind::Scores),
+            Self::SortedSet(scores) => scores.is_shown().then_some(Kind::SortedSet),
             Self::List(list) => list.is_shown().then_some(Kind::List),
             Self::Object(object) => object.kind(),
         }
@@ -302,7 +302,7 @@ impl<'a> Content<'a> {
             Self::Tallies(_) => None,
             Self::Hash(fields) => Some(fields),
             Self::Set(members) => Some(members),
-            Self::Scores(scores) => Some(scores),
+            Self::SortedSet(scores) => Some(scores),
             Self::List(list) => Some(list),
             Self::Object(object) => object.shown_part().map(|part| &**part),
         }
@@ -315,7 +315,7 @@ impl<'a> Content<'a> {
             Self::Tallies(_) => None,
             Self::Hash(fields) => (fields as &dyn Any).downcast_ref(),
             Self::Set(members) => (members as &dyn Any).downcast_ref(),
-            Self::Scores(scores) => (scores as &dyn Any).downcast_ref(),
+            Self::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
             Self::List(list) => (list as &dyn Any).downcast_ref(),
             Self::Object(object) => object.part(),
         }
@@ -326,7 +326,7 @@ impl<'a> Content<'a> {
         match self {
             Self::Tallies(tallies) => at.field.is_none().then(|| Cow::Owned(Scalar::of_tallies(tallies))),
             Self::Hash(fields) => fields.counter(at.field?),
-            Self::Set(_) | Self::Scores(_) | Self::List(_) => None,
+            Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
             Self::Object(object) => object.counter_at(at),
         }
     }
@@ -343,7 +343,7 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn expiry(self) -> u64 {
         match self {
-            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) | Self::Scores(_) | Self::List(_) => NEVER,
+            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => NEVER,
             Self::Object(object) => object.expiry(),
         }
     }
@@ -365,7 +365,7 @@ impl<'a> Content<'a> {
             Self::Tallies(tallies) => {
                 Shown::Sum(Number::from(tallies.iter().map(Packed::total).sum::<i64>()))
             }
-            Self::Hash(_) | Self::Set(_) | Self::Scores(_) | Self::List(_) => Shown::Nothing,
+            Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Shown::Nothing,
             Self::Object(object) => object.shown(incarnations),
         }
     }
@@ -390,7 +390,7 @@ impl<'a> Content<'a> {
             Self::Tallies(tallies) => Cow::Owned(Object::of_tallies(tallies)),
             Self::Hash(fields) => Cow::Owned(Object::of_part(fields.clone())),
             Self::Set(members) => Cow::Owned(Object::of_part(members.clone())),
-            Self::Scores(scores) => Cow::Owned(Object::of_part(scores.clone())),
+            Self::SortedSet(scores) => Cow::Owned(Object::of_part(scores.clone())),
             Self::List(list) => Cow::Owned(Object::of_part(list.clone())),
             Self::Object(object) => Cow::Borrowed(object),
         }
@@ -412,7 +412,7 @@ impl<'a> Content<'a> {
             Self::Tallies(tallies) => Image { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
             Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
             Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
-            Self::Scores(_) | Self::List(_) => rest,
+            Self::SortedSet(_) | Self::List(_) => rest,
         }
     }
 
@@ -421,7 +421,7 @@ impl<'a> Content<'a> {
         let part = match self {
             Self::Object(object) => return object.more_image(cells, incarnations),
             Self::Tallies(_) | Self::Hash(_) | Self::Set(_) => return None,
-            Self::Scores(scores) => AnySnapshot::Scores(scores.copied(cells.clone())),
+            Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.copied(cells.clone())),
             Self::List(list) => AnySnapshot::List(list.copied(cells.clone())),
         };
         Some(MoreImage { parts: vec![part], ..MoreImage::default() })
@@ -445,7 +445,7 @@ mod tests {
         assert_eq!(size_of::<Short>(), 17);
         assert_eq!(size_of::<Option<(Name, Short)>>(), 38);
         assert_eq!(size_of::<Option<[Packed; 2]>>(), 34);
-        let sizes = [size_of::<Fields>(), size_of::<Members>(), size_of::<Scores>(), size_of::<List>()];
+        let sizes = [size_of::<Fields>(), size_of::<Members>(), size_of::<SortedSet>(), size_of::<List>()];
         assert_eq!(sizes, [16; 4]);
     }
 }

@@ -21,7 +21,7 @@ use crate::number::Number;
 use crate::object::Object;
 use crate::remains::Remains;
 use crate::table::{Cells, Table};
-use crate::types::{AnyChange, Fields, Kind, List, Members, Part, Scores};
+use crate::types::{AnyChange, Fields, Kind, List, Members, Part, SortedSet};
 use ids::Counting;
 pub(crate) use moves::Moves;
 pub(crate) use uses::Measure;
@@ -251,7 +251,7 @@ impl Keyspace {
             let new = match change.part() {
                 Some(Kind::Hash) => self.contents.insert_hash(Fields::default()),
                 Some(Kind::Set) => self.contents.insert_set(Members::default()),
-                Some(Kind::Scores) => self.contents.insert_scores(Scores::default()),
+                Some(Kind::SortedSet) => self.contents.insert_scores(SortedSet::default()),
                 Some(Kind::List) => self.contents.insert_list(List::default()),
                 _ => self.contents.insert(Box::default()),
             };
@@ -303,7 +303,7 @@ impl Keyspace {
             let was_shown = list.is_shown();
             list.apply(change, author, (incarnations, 0));
             (was_shown, list)
-        } else if let Change::Part { change: AnyChange::Scores(change), .. } = change {
+        } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
             let scores = self.contents.scores_mut(short)?;
             let was_shown = scores.is_shown();
             scores.apply_growing(change, author, (incarnations, 0), self.seed);

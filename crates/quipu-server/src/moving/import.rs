@@ -297,7 +297,7 @@ impl Import {
             Some(Value::List(args)) => ("RPUSH", args),
             Some(Value::Set(args)) => ("SADD", args),
             Some(Value::Hash(args)) => ("HSET", args),
-            Some(Value::Scores(members, scores)) => ("ZADD", pairs(&members, &scores)),
+            Some(Value::SortedSet(members, scores)) => ("ZADD", pairs(&members, &scores)),
             _ => {
                 self.leave_out("a part is damaged", &chunk.key);
                 return Ok(());

@@ -103,7 +103,7 @@ impl Store {
             },
             What::Pieces(count) => self.can_take_stock(name, *count),
             What::Element => self.get(name).and_then(Content::kind) == Some(Kind::List),
-            What::Member => self.get(name).and_then(Content::kind) == Some(Kind::Scores),
+            What::Member => self.get(name).and_then(Content::kind) == Some(Kind::SortedSet),
             What::Entries(place) => {
                 matches!(self.stream(name), Ok(Some(stream)) if stream.arrived_after(*place).next().is_some())
             }

@@ -8,7 +8,7 @@ use super::keys::empty;
 use super::{Arguments, Failure, integer, is};
 use crate::content::Content;
 use crate::scalar::Rule;
-use crate::types::{Fields, Kind, List, Members, PlainStream, Scores, Shares, Stream, sketch_of};
+use crate::types::{Fields, Kind, List, Members, PlainStream, Shares, SortedSet, Stream, sketch_of};
 use crate::{Output, Store};
 
 const BUSY: Failure = Failure::new("BUSYKEY Target key name already exists.");
@@ -66,8 +66,8 @@ impl Store {
                     put_text(bytes, &value);
                 }
             }
-            Some(Kind::Scores) => {
-                let set = content.part::<Scores>().into_iter().flat_map(|set| set.range(0..usize::MAX));
+            Some(Kind::SortedSet) => {
+                let set = content.part::<SortedSet>().into_iter().flat_map(|set| set.range(0..usize::MAX));
                 let members: Vec<_> = set.collect();
                 begin(bytes, mark::SCORES);
                 put_number(bytes, members.len() as u64);
@@ -90,11 +90,11 @@ impl Store {
     /// Fails if a value is empty, or some site cannot read its type yet.
     fn check_value(&self, value: &Value) -> Result<(), Failure> {
         match value {
-            Value::List(texts) | Value::Set(texts) | Value::Scores(texts, _) if texts.is_empty() => {
+            Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty() => {
                 Err(MALFORMED)
             }
             Value::List(_) => self.needs_lists(),
-            Value::Scores(..) => self.needs_scores(),
+            Value::SortedSet(..) => self.needs_scores(),
             Value::Stream(_) => self.check_streams(),
             _ => Ok(()),
         }
@@ -116,7 +116,7 @@ impl Store {
                 }
                 self.renew_stock(key);
             }
-            Value::Scores(members, scores) => {
+            Value::SortedSet(members, scores) => {
                 let members = members.iter().zip(scores.iter().copied());
                 self.write_scores(key, Rule::Set, &members.collect::<Vec<_>>());
             }

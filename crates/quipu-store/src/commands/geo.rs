@@ -4,7 +4,7 @@ mod area;
 
 use super::scores::{float, zadd};
 use super::{Arguments, Failure, integer, is};
-use crate::types::Scores;
+use crate::types::SortedSet;
 use crate::{Output, Store};
 use area::{Place, Shape};
 
@@ -48,7 +48,7 @@ pub(super) fn geoadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     zadd(store, &args, out)
 }
 
-fn place_of(set: Option<&Scores>, member: &[u8]) -> Option<Place> {
+fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Place> {
     set?.score(member).map(Place::of_score)
 }
 
@@ -121,7 +121,7 @@ pub(super) enum Form {
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 struct Search<'a, 'b> {
-    set: Option<&'a Scores>,
+    set: Option<&'a SortedSet>,
     centre: Option<Place>,
     by_member: bool,
     shape: Option<Shape>,

@@ -279,7 +279,7 @@ impl Plain {
             Content::Tallies(_) => None,
             Content::Hash(fields) => Some(fields.clone().into_any()),
             Content::Set(members) => Some(members.clone().into_any()),
-            Content::Scores(scores) => Some(scores.clone().into_any()),
+            Content::SortedSet(scores) => Some(scores.clone().into_any()),
             Content::List(list) => Some(list.clone().into_any()),
             Content::Object(object) => object.shown_part().cloned(),
         };

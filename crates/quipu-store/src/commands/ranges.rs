@@ -5,7 +5,7 @@ use std::ops::{Bound, Range};
 use super::scores::float;
 use super::sets::integer_of;
 use super::{Arguments, Failure, integer, is};
-use crate::types::Scores;
+use crate::types::SortedSet;
 use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
@@ -21,7 +21,7 @@ pub(super) enum By {
 /// The ends of a range.
 enum Ends<'a> {
     Ranks(i64, i64),
-    Scores(Bound<f64>, Bound<f64>),
+    SortedSet(Bound<f64>, Bound<f64>),
     Names(Name<'a>, Name<'a>),
 }
 
@@ -38,7 +38,7 @@ impl<'a> Ends<'a> {
             By::Rank => Self::Ranks(integer(from)?, integer(until)?),
             By::Score => {
                 let parse = |text| score(text).ok_or(Failure::new("ERR min or max is not a float"));
-                Self::Scores(parse(from)?, parse(until)?)
+                Self::SortedSet(parse(from)?, parse(until)?)
             }
             By::Name => {
                 let parse =
@@ -49,7 +49,7 @@ impl<'a> Ends<'a> {
     }
 
     /// Returns the ranks of the members in the range. With `is_reversed`, ranks count from the last member.
-    fn ranks(&self, set: &Scores, is_reversed: bool) -> Range<usize> {
+    fn ranks(&self, set: &SortedSet, is_reversed: bool) -> Range<usize> {
         let (from, until) = match self {
             Self::Ranks(from, until) => {
                 let len = i64::try_from(set.len()).unwrap_or(i64::MAX);
@@ -58,7 +58,7 @@ impl<'a> Ends<'a> {
                 let (from, until) = if is_reversed { (len - until, len - from) } else { (from, until) };
                 (usize::try_from(from).unwrap_or(0), usize::try_from(until).unwrap_or(0))
             }
-            Self::Scores(from, until) => {
+            Self::SortedSet(from, until) => {
                 let from = set.count(|_, score| match from {
                     Bound::Excluded(from) => score <= *from,
                     Bound::Included(from) => score < *from,
@@ -153,7 +153,7 @@ impl<'a> Query<'a> {
     }
 
     /// Returns the members in the range, in the requested order.
-    fn members<'b>(&self, set: &'b Scores) -> Vec<(&'b [u8], f64)> {
+    fn members<'b>(&self, set: &'b SortedSet) -> Vec<(&'b [u8], f64)> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.
         let skipped =

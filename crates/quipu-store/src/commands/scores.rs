@@ -15,7 +15,7 @@ use crate::frame::SCORES;
 use crate::number::Number;
 use crate::output::text_of;
 use crate::scalar::Rule;
-use crate::types::Scores;
+use crate::types::SortedSet;
 use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
@@ -23,7 +23,7 @@ type Result<T = ()> = std::result::Result<T, Failure>;
 const NOT_A_NUMBER: Failure = Failure::new("ERR resulting score is not a number (NaN)");
 
 impl Store {
-    pub(super) fn scores(&self, key: &[u8]) -> Result<Option<&Scores>> {
+    pub(super) fn scores(&self, key: &[u8]) -> Result<Option<&SortedSet>> {
         self.part(key)
     }
 
@@ -234,7 +234,7 @@ pub(super) fn zrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 }
 
 pub(super) fn zcard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.scores(arguments[0])?.map_or(0, Scores::len), out);
+    integer_of(store.scores(arguments[0])?.map_or(0, SortedSet::len), out);
     Ok(())
 }
 
@@ -287,7 +287,7 @@ pub(super) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut
     let mut rng = store.rng.clone();
     let set = store.scores(arguments[0])?;
     let entry = |index| set?.nth(index);
-    random.reply(set.map_or(0, Scores::len), &mut rng, entry, |score, out| out.double(score), out);
+    random.reply(set.map_or(0, SortedSet::len), &mut rng, entry, |score, out| out.double(score), out);
     store.rng = rng;
     Ok(())
 }

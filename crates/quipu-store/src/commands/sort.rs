@@ -8,7 +8,7 @@ use super::scores::float;
 use super::sets::integer_of;
 use super::{Arguments, Failure, RESERVED, integer, is, ok_or_null};
 use crate::content::Content;
-use crate::types::{ENTRY, Kind, List, Members, Scores};
+use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 use crate::value::LONGEST;
 use crate::{Output, Store};
 
@@ -119,8 +119,9 @@ impl<'a> Sort<'a> {
 fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
     match content.kind() {
         Some(Kind::Set) => Ok(content.part().into_iter().flat_map(Members::names).collect()),
-        Some(Kind::Scores) => {
-            let members = content.part().into_iter().flat_map(|set: &Scores| set.range(indexes(set.len())));
+        Some(Kind::SortedSet) => {
+            let members =
+                content.part().into_iter().flat_map(|set: &SortedSet| set.range(indexes(set.len())));
             Ok(members.map(|(member, _)| member).collect())
         }
         Some(Kind::List) => {

@@ -9,7 +9,7 @@ use super::ranges::write_members;
 use super::scores::float;
 use super::sets::{SMALLER, integer_of};
 use super::{Arguments, Failure, integer, is};
-use crate::types::{Kind, Members, Scores};
+use crate::types::{Kind, Members, SortedSet};
 use crate::{Output, Store, lean};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
@@ -26,7 +26,7 @@ pub(super) enum Operation {
 enum Source<'a> {
     None,
     Set(&'a Members),
-    Sorted(&'a Scores),
+    Sorted(&'a SortedSet),
 }
 
 impl<'a> Source<'a> {
@@ -34,7 +34,7 @@ impl<'a> Source<'a> {
         match store.get(key).map(|content| (content.kind(), content)) {
             None => Ok(Self::None),
             Some((Some(Kind::Set), content)) => Ok(content.part().map_or(Self::None, Self::Set)),
-            Some((Some(Kind::Scores), content)) => Ok(content.part().map_or(Self::None, Self::Sorted)),
+            Some((Some(Kind::SortedSet), content)) => Ok(content.part().map_or(Self::None, Self::Sorted)),
             Some(_) => Err(Failure::WRONG_TYPE),
         }
     }

@@ -10,7 +10,7 @@ use crate::content::Content;
 use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::scalar::Scalar;
-use crate::types::{AnyChange, Ids, ScoreChange, Scores};
+use crate::types::{AnyChange, Ids, ScoreChange, SortedSet};
 
 /// The sum of several ended incarnations.
 struct Folded {
@@ -54,11 +54,11 @@ impl Store {
         }
         let content = self.keys.get(key, self.now);
         let content = content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
-        let set = content.and_then(Content::part::<Scores>).filter(|set| set.has_several_sums(member));
+        let set = content.and_then(Content::part::<SortedSet>).filter(|set| set.has_several_sums(member));
         let scalar = set.and_then(|set| set.scalar(member));
         if let Some(Folded { last, total, seen }) = scalar.and_then(|scalar| self.folded(&scalar)) {
             let change = ScoreChange::Fold { member: Bytes::new(member), last, total, seen };
-            self.change(&Change::Part { key: Bytes::new(key), change: AnyChange::Scores(change) });
+            self.change(&Change::Part { key: Bytes::new(key), change: AnyChange::SortedSet(change) });
         }
     }
 

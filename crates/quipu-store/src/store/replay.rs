@@ -181,7 +181,7 @@ impl Store {
                     note.is_reordered &= !is_source;
                 });
             }
-            _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::Scores)) => {
+            _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::SortedSet)) => {
                 self.replay.edit(key, None, |note| note.is_reordered = true);
             }
             _ => {}

@@ -14,14 +14,14 @@ use crate::content::Content;
 use crate::incarnations::Dot;
 use crate::number::Number;
 use crate::scalar::{Rule, Scalar};
-use crate::types::{AnyChange, ScoreChange, Scores};
+use crate::types::{AnyChange, ScoreChange, SortedSet};
 
 impl Store {
     /// Writes scores. Writing the same ones again protects the members from concurrent removals, and is no change for clients
     /// that watch the key.
     pub(crate) fn write_scores(&mut self, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
         let set = if self.watched.is_empty() { None } else { self.get(key) };
-        let set = set.and_then(Content::part::<Scores>);
+        let set = set.and_then(Content::part::<SortedSet>);
         let are_known =
             set.is_some_and(|set| scores.iter().all(|(member, score)| set.score(member) == Some(*score)));
         self.free_members(key, scores.iter().map(|(member, _)| *member));
@@ -45,7 +45,7 @@ impl Store {
         self.fold_score(key, member);
         let content = self.keys.content(key);
         let total = content.and_then(|content| {
-            let steps = content.part::<Scores>()?.steps_of(member, self.me)?;
+            let steps = content.part::<SortedSet>()?.steps_of(member, self.me)?;
             let mark = content.object().map_or(0, |object| object.expiries.mark_of(self.me));
             (steps.last.number() > mark).then(|| steps.total.plus(&by))
         });
@@ -89,7 +89,7 @@ impl Store {
 
     /// Does the same for all members under a key.
     pub(super) fn steps_in_scores(&self, content: Content<'_>, test: impl Fn(Dot) -> bool) -> OwnedSteps {
-        self.steps_of_scores(sets(content).flat_map(Scores::stepped), test)
+        self.steps_of_scores(sets(content).flat_map(SortedSet::stepped), test)
     }
 
     pub(super) fn free_steps(&mut self, key: &[u8], steps: &OwnedSteps) {
@@ -104,11 +104,11 @@ impl Store {
 }
 
 fn part<'a>(key: &'a [u8], change: ScoreChange<'a>) -> Change<'a> {
-    Change::Part { key: Bytes::new(key), change: AnyChange::Scores(change) }
+    Change::Part { key: Bytes::new(key), change: AnyChange::SortedSet(change) }
 }
 
 /// Returns the sorted set of a key, and the one that is set aside.
-fn sets(content: Content<'_>) -> impl Iterator<Item = &Scores> {
+fn sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
     let expired = content.object().and_then(|object| object.expired.as_ref());
     content.part().into_iter().chain(expired.and_then(|expired| expired.content.part()))
 }

@@ -22,7 +22,7 @@ impl Store {
     pub(super) fn steps_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_scores(key);
         match self.keys.content(key) {
-            None | Some(Content::Set(_) | Content::Scores(_) | Content::List(_)) => Vec::new(),
+            None | Some(Content::Set(_) | Content::SortedSet(_) | Content::List(_)) => Vec::new(),
             Some(Content::Tallies(tallies)) => self.plain_steps(tallies),
             Some(Content::Hash(fields)) => self.steps_of(None, Some(fields)),
             Some(Content::Object(object)) if object.is_written_string() => Vec::new(),

@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 
 use super::chunk::Spot;
 use super::{
-    AnyPart, AnySnapshot, Fields, Ids, Kind, List, Members, Part, Parts, Scores, Sequence, Shares, Stream,
+    AnyPart, AnySnapshot, Fields, Ids, Kind, List, Members, Part, Parts, Sequence, Shares, SortedSet, Stream,
 };
 use crate::incarnations::{Author, Dot, Incarnations, Sides};
 use crate::lean;
@@ -33,10 +33,10 @@ impl Parts {
                         [&mut self, &mut other].map(|parts| whole(parts.get_mut::<Fields>(seed)));
                     all.restore(AnySnapshot::Hash(merge_scalars(ours, theirs, sides)), &same, seed);
                 }
-                Kind::Scores => {
+                Kind::SortedSet => {
                     let [ours, theirs] =
-                        [&mut self, &mut other].map(|parts| whole(parts.get_mut::<Scores>(seed)));
-                    all.restore(AnySnapshot::Scores(merge_scalars(ours, theirs, sides)), &same, seed);
+                        [&mut self, &mut other].map(|parts| whole(parts.get_mut::<SortedSet>(seed)));
+                    all.restore(AnySnapshot::SortedSet(merge_scalars(ours, theirs, sides)), &same, seed);
                 }
                 Kind::Set => {
                     *all.get_mut(seed) = merge_sets(self.get_mut(seed), other.get_mut(seed), sides, seed);

@@ -40,7 +40,7 @@ pub(crate) use ids::{Digest, IdChange, Ids};
 pub(crate) use list::{List, ListChange};
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use position::{Position, Step, mark_of};
-pub(crate) use scores::{ScoreChange, Scores};
+pub(crate) use scores::{ScoreChange, SortedSet};
 pub(crate) use sequence::Sequence;
 pub(crate) use set::Members;
 pub(crate) use sketch::{Shares, Sketch, sketch_of};
@@ -55,7 +55,7 @@ parts::types! {
     Hash(Fields) = "hash",
     Set(Members) = "set",
     Sketch(Shares) = "string",
-    Scores(Scores) = "zset",
+    SortedSet(SortedSet) = "zset",
     List(List) = "list",
     Stream(Stream) = "stream",
     Ids(Ids) = "string",

@@ -30,7 +30,7 @@ const SMALL: (usize, usize) = (128, 64);
 
 /// The members of a sorted set. A member without a score is kept while its steps are needed.
 #[derive(Clone)]
-pub(crate) enum Scores {
+pub(crate) enum SortedSet {
     Few(Block<Scalar>),
     Many(Box<Many>),
 }
@@ -56,14 +56,14 @@ pub(crate) enum ScoreChange<'a> {
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
 
-impl Default for Scores {
+impl Default for SortedSet {
     fn default() -> Self {
         Self::Few(Block::default())
     }
 }
 
 /// Reading.
-impl Scores {
+impl SortedSet {
     /// Returns the table of the members, unless they are in a block.
     pub(crate) fn table(&self) -> Option<&Table<Member>> {
         match self {
@@ -206,10 +206,10 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
 }
 
 /// Old content that is kept apart, and the test for it.
-type Older<'a> = Option<(&'a mut Scores, &'a dyn Fn(Dot) -> bool)>;
+type Older<'a> = Option<(&'a mut SortedSet, &'a dyn Fn(Dot) -> bool)>;
 
 /// Changes. Hashes of a new table depend on `seed`.
-impl Scores {
+impl SortedSet {
     /// Returns the table of the members. If there is none yet, it is made.
     fn many_mut(&mut self, seed: u64) -> &mut Many {
         if let Self::Few(block) = self {
@@ -342,7 +342,7 @@ impl Scores {
     }
 }
 
-impl Part for Scores {
+impl Part for SortedSet {
     type Change<'a> = ScoreChange<'a>;
     type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 

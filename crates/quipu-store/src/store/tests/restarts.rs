@@ -1,7 +1,7 @@
 //! Sites that start again: each start is a new incarnation.
 
 use super::*;
-use crate::types::Scores;
+use crate::types::SortedSet;
 
 #[test]
 fn steps_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
@@ -63,7 +63,7 @@ fn restarts_do_not_make_counters_grow() {
         call(&mut store, "HINCRBY h f 1");
         store.write_format(FORMAT);
         call(&mut store, "ZINCRBY z 1 m");
-        let scalar = store.get(b"z").and_then(|content| content.part::<Scores>()?.scalar(b"m"));
+        let scalar = store.get(b"z").and_then(|content| content.part::<SortedSet>()?.scalar(b"m"));
         assert!(scalar.unwrap().parts().count() <= 2, "life {incarnation}");
         assert_eq!(call(&mut store, "ZSCORE z m"), Reply::Bulk(incarnation.to_string().into()));
         assert_eq!(call(&mut store, "GET n"), Reply::Bulk(incarnation.to_string().into()));
