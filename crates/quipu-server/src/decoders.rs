@@ -3,7 +3,7 @@
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
-use quipu_site::{Hello, Message, Waiting};
+use quipu_site::{CausalBuffer, Hello, Message};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, lean};
 use serde_bytes::Bytes;
 
@@ -156,7 +156,7 @@ fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
 /// A site that accepts every message.
 struct Site {
     store: Store,
-    waiting: Waiting,
+    waiting: CausalBuffer,
     is_copied: bool,
 }
 
@@ -164,7 +164,7 @@ impl Site {
     fn new() -> Self {
         let mut store = Store::new(id("paris"), 7);
         store.write_format(FORMAT);
-        Self { store, waiting: Waiting::default(), is_copied: false }
+        Self { store, waiting: CausalBuffer::default(), is_copied: false }
     }
 
     fn take_frame(&mut self, frame: &[u8]) {

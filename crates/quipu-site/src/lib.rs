@@ -7,7 +7,7 @@
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
-//! use quipu_site::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, Waiting};
+//! use quipu_site::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, CausalBuffer};
 //! use quipu_store::{FORMAT, Replies, Store};
 //!
 //! let site = |name: &str| {
@@ -21,7 +21,7 @@
 //!         chunk: 256 << 10,
 //!         format: FORMAT,
 //!     };
-//!     Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
+//!     Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, 7)
 //! };
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
 //! let hello = (paris.hello(1, Vec::new()), tokyo.hello(2, Vec::new()));
@@ -89,4 +89,4 @@ pub use site::{
     CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
 };
 pub use tasks::{Guard, Task, begins_batch};
-pub use waiting::Waiting;
+pub use waiting::CausalBuffer;

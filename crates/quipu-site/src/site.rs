@@ -19,7 +19,7 @@ use crate::snapshots::Snapshots;
 use crate::tasks::Guard;
 use crate::trade::Trade;
 use crate::values::Asked;
-use crate::waiting::Waiting;
+use crate::waiting::CausalBuffer;
 
 /// One site of a replicated store.
 ///
@@ -30,7 +30,7 @@ pub struct Site {
     pub store: Store,
     pub(crate) settings: Settings,
     pub(crate) rng: fastrand::Rng,
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: CausalBuffer,
     pub(crate) peers: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     pub(crate) forgotten: BTreeMap<NodeName, VersionVector>,
@@ -90,7 +90,7 @@ pub struct Opened {
     /// The store, which writes as a new incarnation.
     pub store: Store,
     /// Frames of the log that still wait for others.
-    pub waiting: Waiting,
+    pub waiting: CausalBuffer,
     /// The position up to which the newest snapshot covers the log.
     pub last_snapshot: u64,
 }
@@ -390,7 +390,7 @@ impl Site {
         now: Now,
     ) -> bool {
         self.commit(log, now);
-        let (mut waiting, mut position, end) = (Waiting::default(), log.begin(), log.end());
+        let (mut waiting, mut position, end) = (CausalBuffer::default(), log.begin(), log.end());
         while position < end
             && let Some(entry) = log.read(position)
         {

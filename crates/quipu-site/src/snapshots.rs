@@ -246,7 +246,7 @@ pub(crate) mod tests {
     use quipu_store::{FORMAT, Frame, Replies, Store};
 
     use crate::log::Entry;
-    use crate::{Effect, Input, MemoryLog, Message, Now, Opened, Settings, Site, Waiting};
+    use crate::{CausalBuffer, Effect, Input, MemoryLog, Message, Now, Opened, Settings, Site};
 
     use super::*;
 
@@ -265,7 +265,7 @@ pub(crate) mod tests {
             chunk: 100,
             format: FORMAT,
         };
-        Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
+        Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, 7)
     }
 
     #[test]

@@ -7,7 +7,7 @@ use quipu_store::{Frame, FrameError, Receipt, Store};
 
 /// Frames that arrived before something that their authors had seen.
 #[derive(Clone, Debug, Default)]
-pub struct Waiting {
+pub struct CausalBuffer {
     /// Waiting frames by author and first number. Only the first of each author can be the next to apply, so thousands can
     /// wait without being tried again and again.
     early: BTreeMap<ReplicaId, BTreeMap<u64, Frame>>,
@@ -15,7 +15,7 @@ pub struct Waiting {
     stuck: Option<ReplicaId>,
 }
 
-impl Waiting {
+impl CausalBuffer {
     /// Applies a frame to the store, and then all waiting frames that it unblocks. Returns the frames that belong in the
     /// log, in order: the applied ones, and the store's own changes from before and between them.
     ///
@@ -43,7 +43,7 @@ impl Waiting {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Applies the waiting frames after the store has learned changes in another way. Returns the same as [`Waiting::receive`].
+    /// Applies the waiting frames after the store has learned changes in another way. Returns the same as [`CausalBuffer::receive`].
     pub(crate) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
@@ -60,7 +60,7 @@ impl Waiting {
     }
 
     /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the same as
-    /// [`Waiting::receive`], and nothing if frames are missing.
+    /// [`CausalBuffer::receive`], and nothing if frames are missing.
     pub(crate) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
         let frames = self.stuck.and_then(|incarnation| self.early.get_mut(&incarnation));
@@ -155,7 +155,7 @@ mod tests {
             assert_eq!(sites[other].receive(&frame.bytes), Ok(Receipt::Applied));
             sent[me].push(frame.bytes);
         }
-        let (mut store, mut waiting) = (Store::new(id("oslo"), 3), Waiting::default());
+        let (mut store, mut waiting) = (Store::new(id("oslo"), 3), CausalBuffer::default());
         let [first, second] = sent;
         let learned = |bytes| waiting.receive(&mut store, bytes).unwrap().len();
         // The second site's frames all wait for frames of the first one.

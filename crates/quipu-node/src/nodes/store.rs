@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::{Effect, Hello, Input, Log, MemoryLog, Now, Opened, Peer, Settings, Site, Waiting};
+use quipu_site::{CausalBuffer, Effect, Hello, Input, Log, MemoryLog, Now, Opened, Peer, Settings, Site};
 use quipu_store::{FORMAT, Frame, Replies, Reply as Answer, Store};
 
 use super::settings::Settings as NodeSettings;
@@ -234,7 +234,7 @@ impl StoreNode {
 
 /// Creates the site from the frames of its earlier incarnations.
 fn open(me: ReplicaId, seed: u64, log: &mut MemoryLog, recovered: Vec<Record>) -> Site {
-    let (mut store, mut waiting) = (Store::new(me, seed), Waiting::default());
+    let (mut store, mut waiting) = (Store::new(me, seed), CausalBuffer::default());
     for record in recovered {
         // Ignore damaged records. Peers may still have their content.
         if let Ok(frame) = Frame::from_bytes(record.0)

@@ -6,7 +6,7 @@ use quipu_store::{FORMAT, OLDEST, Replies, Reply, Store};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::{CLOCKS_DIFFER, Input, Log as _, MemoryLog, Opened, Settings, SnapshotStep, Waiting};
+use crate::{CLOCKS_DIFFER, CausalBuffer, Input, Log as _, MemoryLog, Opened, Settings, SnapshotStep};
 
 const HOUR: i64 = 3_600_000;
 
@@ -40,7 +40,8 @@ fn name(at: usize) -> NodeName {
 }
 
 fn open(at: usize, incarnation: u64, format: u8, wall: u64, log: &mut MemoryLog) -> Site {
-    let (mut store, mut waiting) = (Store::new(ReplicaId::new(name(at), incarnation), 7), Waiting::default());
+    let (mut store, mut waiting) =
+        (Store::new(ReplicaId::new(name(at), incarnation), 7), CausalBuffer::default());
     let mut position = log.begin();
     while position < log.end() {
         let entry = log.read(position).unwrap();

@@ -8,7 +8,7 @@ use quipu_store::{FrameError, Store};
 use super::listing::{Listing, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, Tail, distance, read_from, replace};
-use crate::{Opened, Waiting};
+use crate::{CausalBuffer, Opened};
 
 /// An open directory.
 pub struct Found {
@@ -69,7 +69,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
     let tail = Tail { logs: found.logs, snapshot: found.snapshot, ..Tail::default() };
-    let content = Opened { store, waiting: Waiting::default(), last_snapshot };
+    let content = Opened { store, waiting: CausalBuffer::default(), last_snapshot };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
     found.read_log(files, must.synced.max(last_snapshot))?;

@@ -11,7 +11,7 @@ use super::listing::{Listing, file_name};
 use super::open::read_record;
 use super::record::{HEAD, records};
 use super::{File, Files, Keeper, OpenError, distance, read_from, read_name, write_name};
-use crate::{Opened, Settings, Site, Waiting};
+use crate::{CausalBuffer, Opened, Settings, Site};
 
 /// The result of a repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -172,7 +172,7 @@ impl<F: Files> Repair<'_, F> {
             chunk: CHUNK,
         };
         let mut site =
-            Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, seed);
+            Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, seed);
         site.leave(seed.max(1));
         save(to, &mut site.store)
     }

@@ -6,7 +6,7 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{FORMAT, Frame, RESERVED, Replies, Store};
 use serde_bytes::Bytes;
 
-use crate::{HomeState, Input, MemoryLog, Message, Now, Opened, Settings, Site, Waiting};
+use crate::{CausalBuffer, HomeState, Input, MemoryLog, Message, Now, Opened, Settings, Site};
 
 /// A site, its log and its clock.
 struct Running(Site, MemoryLog, u64);
@@ -46,7 +46,8 @@ impl Running {
             chunk: 100,
             format: FORMAT,
         };
-        let opened = Opened { store: store(name, 2, frames), waiting: Waiting::default(), last_snapshot: 0 };
+        let opened =
+            Opened { store: store(name, 2, frames), waiting: CausalBuffer::default(), last_snapshot: 0 };
         let mut running = Self(Site::open(opened, settings, 7), MemoryLog::default(), 1000);
         if is_behind {
             running.0.note_behind();

@@ -8,7 +8,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, Replies, Store};
 
 use super::{Ask, ON_SHARED_LOG, Posted, Told};
-use crate::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, SnapshotStep, Waiting};
+use crate::{CausalBuffer, Effect, Input, MemoryLog, Now, Opened, Settings, Site, SnapshotStep};
 
 /// Creates a site of a cluster, or a new one.
 fn site(name: &str, cluster: u64) -> Site {
@@ -22,7 +22,7 @@ fn site(name: &str, cluster: u64) -> Site {
         chunk: 100,
         format: FORMAT,
     };
-    Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, cluster)
+    Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, cluster)
 }
 
 #[test]
