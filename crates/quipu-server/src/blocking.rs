@@ -7,10 +7,10 @@ use quipu_store::{Command, Output, play};
 use serde_bytes::ByteBuf;
 
 use crate::clock::now;
-use crate::goal::Goal;
 use crate::homes::last_snapshot;
 use crate::server::{Block, Server};
 use crate::session::{After, Session};
+use crate::wait_for::WaitFor;
 
 impl Session {
     /// Executes a command that waits, or lets the client wait until its home has an element for it.
@@ -55,7 +55,7 @@ impl Session {
                 server.queues.count(&task, 1);
                 server.blocked.insert(number, (Rc::clone(&self.client), task.clone()));
                 self.asked = Some((number, task));
-                self.after = After::Wait(Goal::Element(number), millis);
+                self.after = After::Wait(WaitFor::Element(number), millis);
                 if server.site.is_guest() || server.site.has_buyers() {
                     // A link sends the request.
                     server.news.send_modify(|times| *times += 1);
@@ -65,8 +65,8 @@ impl Session {
     }
 
     /// Ends the request after its reply was written. If that exceeds the client's output limit, its elements are put back.
-    pub(crate) fn end_request(&mut self, server: &mut Server, goal: &Goal) {
-        if let Goal::Answer(number) | Goal::Element(number) = goal
+    pub(crate) fn end_request(&mut self, server: &mut Server, wait_for: &WaitFor) {
+        if let WaitFor::Answer(number) | WaitFor::Element(number) = wait_for
             && !self.out.is_full()
             && server.answers.remove(number).is_some()
         {
@@ -119,9 +119,9 @@ impl Server {
     }
 
     /// Returns true if the time of a client that waits for an element is over, but its home may just have taken one for it.
-    pub(crate) fn has_late_answer(&mut self, goal: &Goal) -> bool {
-        let Goal::Element(number) = goal else { return false };
-        let is_late = !goal.is_reached(self) && self.site.end_waiting(*number);
+    pub(crate) fn has_late_answer(&mut self, wait_for: &WaitFor) -> bool {
+        let WaitFor::Element(number) = wait_for else { return false };
+        let is_late = !wait_for.is_reached(self) && self.site.end_waiting(*number);
         if is_late {
             // A link tells the home.
             self.news.send_modify(|times| *times += 1);

@@ -16,7 +16,6 @@ use tokio::time::{sleep, timeout};
 use crate::buffers::Buffer;
 use crate::channels::Outbox;
 use crate::commands::Known;
-use crate::goal::Goal;
 use crate::hello::first_message;
 use crate::limits::notice_absence;
 use crate::link::Way;
@@ -28,6 +27,7 @@ use crate::shard::Handle;
 use crate::stream::{ReadEnd, open};
 use crate::tasks::isolate;
 use crate::turn::{OUTPUT, Stop, execute};
+use crate::wait_for::WaitFor;
 use crate::{link, metrics, script};
 
 /// Most bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
@@ -251,15 +251,15 @@ pub(crate) async fn turn(
                 }
                 server.borrow_mut().set_time();
             }
-            Stop::Wait(goal, millis) => {
+            Stop::Wait(wait_for, millis) => {
                 finish(session, reader, outgoing, input).await?;
-                wait(server, &session.client, &goal, millis, reader, input).await?;
+                wait(server, &session.client, &wait_for, millis, reader, input).await?;
                 let block = session.client.block.take();
-                if server.borrow_mut().has_late_answer(&goal) {
-                    wait(server, &session.client, &goal, LATE, reader, input).await?;
+                if server.borrow_mut().has_late_answer(&wait_for) {
+                    wait(server, &session.client, &wait_for, LATE, reader, input).await?;
                     session.client.block.take();
                 }
-                let file = answer(&mut server.borrow_mut(), session, &goal, block);
+                let file = answer(&mut server.borrow_mut(), session, &wait_for, block);
                 if let Some(file) = file {
                     send_file(session, reader, outgoing, input, file).await?;
                     return Ok(None);
@@ -270,15 +270,15 @@ pub(crate) async fn turn(
 }
 
 /// Replies after a wait. Returns a file that must follow.
-fn answer(server: &mut Server, session: &mut Session, goal: &Goal, block: Block) -> Option<File> {
+fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block: Block) -> Option<File> {
     let start = session.out.bytes.len();
-    if block == Block::Failed && !goal.has_reply(server) {
+    if block == Block::Failed && !wait_for.has_reply(server) {
         // The key's range can have moved to another server.
         let key = session.asked.as_ref().map(|(_, task)| &task.key[..]);
         let moved = server.misplaced_keys(&session.client, key);
         session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
     } else {
-        goal.answer(server, &mut session.out);
+        wait_for.answer(server, &mut session.out);
     }
     if session.out.bytes.get(start) == Some(&b'-') {
         server.usage.note_error(&session.out.bytes[start..]);
@@ -287,7 +287,7 @@ fn answer(server: &mut Server, session: &mut Session, goal: &Goal, block: Block)
         }
     }
     if session.asked.is_some() {
-        session.end_request(server, goal);
+        session.end_request(server, wait_for);
     }
     session.end_late_reply();
     server.saves.opened.take()
@@ -406,7 +406,7 @@ async fn hold(
 async fn wait(
     server: &Rc<Handle>,
     client: &Client,
-    goal: &Goal,
+    wait_for: &WaitFor,
     millis: u64,
     reader: &mut ReadEnd,
     input: &mut Vec<u8>,
@@ -416,9 +416,10 @@ async fn wait(
         (server.confirmed.subscribe(), server.news.subscribe())
     };
     // The news of all clients would wake those that wait for elements too often.
-    let needs_news = !matches!(goal, Goal::Element(_));
-    let is_over =
-        || goal.is_reached(&server.borrow()) || matches!(client.block.get(), Block::TimedOut | Block::Failed);
+    let needs_news = !matches!(wait_for, WaitFor::Element(_));
+    let is_over = || {
+        wait_for.is_reached(&server.borrow()) || matches!(client.block.get(), Block::TimedOut | Block::Failed)
+    };
     let over = async {
         while !is_over() {
             // Both senders live as long as the server.
@@ -435,7 +436,7 @@ async fn wait(
             _ => sleep(Duration::from_millis(millis)).await,
         }
     };
-    if goal.can_time_out() {
+    if wait_for.can_time_out() {
         client.block.set(Block::Waits);
     }
     tokio::select! {

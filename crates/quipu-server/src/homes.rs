@@ -7,10 +7,10 @@ use serde_bytes::ByteBuf;
 use crate::buffers::Buffers;
 use crate::clock::now;
 use crate::commands::Known;
-use crate::goal::Goal;
 use crate::resp::Writer;
 use crate::server::{Client, Server};
 use crate::session::{After, Session};
+use crate::wait_for::WaitFor;
 
 /// The error for a command whose outcome is unknown.
 const UNKNOWN: &str =
@@ -121,7 +121,7 @@ impl Session {
         match server.site.ask(task.clone(), now()) {
             Ok(number) => {
                 self.asked = Some((number, task));
-                self.after = After::Wait(Goal::Answer(number), 0);
+                self.after = After::Wait(WaitFor::Answer(number), 0);
                 // The link sends the request.
                 server.news.send_modify(|times| *times += 1);
             }

@@ -47,7 +47,7 @@
 //!
 //! # Code map
 //! - `client.rs`, `session.rs`, `resp.rs`: one client's connection, its state, and the Redis protocol. `turn.rs`: the
-//!   execution of its input. `outgoing.rs`: replies that wait for the log. `goal.rs`: commands that wait for sites.
+//!   execution of its input. `outgoing.rs`: replies that wait for the log. `wait_for.rs`: commands that wait for sites.
 //! - `buffers.rs`: limits on the memory of clients. `backlog.rs`: writes that wait for the disk.
 //! - `listen.rs`, `stream.rs`, `tls.rs`: new connections, plain or encrypted, and their certificates.
 //! - `script.rs`: scripts that take long. `pause.rs`: `CLIENT PAUSE`. `eviction.rs`: making room when memory is full.
@@ -87,7 +87,6 @@ mod events;
 mod eviction;
 mod files;
 mod footprint;
-mod goal;
 mod hello;
 mod home_watch;
 mod homes;
@@ -126,6 +125,7 @@ mod tracking;
 mod transfer;
 mod turn;
 mod usage;
+mod wait_for;
 
 use std::collections::BTreeSet;
 use std::fmt;

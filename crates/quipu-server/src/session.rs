@@ -10,10 +10,10 @@ use crate::acl::{DEFAULT, Occasion};
 use crate::buffers::Buffer;
 use crate::channels::{Message, Outbox, Subscriptions};
 use crate::commands::{self, Known, Transaction};
-use crate::goal::Goal;
 use crate::ranges::Touched;
 use crate::resp::Writer;
 use crate::server::{Client, Server};
+use crate::wait_for::WaitFor;
 use crate::{clock, monitor};
 
 /// The next step of a connection after a command.
@@ -27,7 +27,7 @@ pub(crate) enum After {
     /// Sends its replies and ends.
     Close,
     /// Replies once the goal is reached, or the time in milliseconds is over. 0 means no limit.
-    Wait(Goal, u64),
+    Wait(WaitFor, u64),
     /// Continues a script.
     Script(Box<Script>),
     /// Executes the command again later, because a script or the client is paused.
@@ -381,11 +381,11 @@ impl Session {
     }
 
     /// Replies once a goal is reached. In a transaction, replies at once.
-    pub(crate) fn wait(&mut self, server: &mut Server, goal: Goal, millis: u64) {
-        if self.transaction.is_running() || goal.is_reached(server) {
-            goal.answer(server, &mut self.out);
+    pub(crate) fn wait(&mut self, server: &mut Server, wait_for: WaitFor, millis: u64) {
+        if self.transaction.is_running() || wait_for.is_reached(server) {
+            wait_for.answer(server, &mut self.out);
         } else {
-            self.after = After::Wait(goal, millis);
+            self.after = After::Wait(wait_for, millis);
         }
     }
 

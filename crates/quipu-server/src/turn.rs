@@ -3,10 +3,10 @@
 use quipu_store::{Output, Script};
 use smallvec::SmallVec;
 
-use crate::goal::Goal;
 use crate::resp::{Args, Request, parse, parse_similar};
 use crate::server::Server;
 use crate::session::{After, Session};
+use crate::wait_for::WaitFor;
 
 /// Most commands that are read before the first of them is executed.
 const AHEAD: usize = 32;
@@ -24,7 +24,7 @@ pub(crate) enum Stop {
     /// The replies must be sent, and other clients served, before more commands are executed.
     Full,
     /// The client waits for a goal, or until a time in milliseconds is over.
-    Wait(Goal, u64),
+    Wait(WaitFor, u64),
     /// A script continues.
     Script(Box<Script>),
     /// The next command waits for a script of another client, for the disk, or for the end of a pause.
@@ -147,7 +147,7 @@ fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
             }
         }
         After::Close => return Err(Stop::Close),
-        After::Wait(goal, millis) => return Err(Stop::Wait(goal, millis)),
+        After::Wait(wait_for, millis) => return Err(Stop::Wait(wait_for, millis)),
         After::Script(script) => return Err(Stop::Script(script)),
         After::Retry => return Err(Stop::Retry),
     }

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use quipu_store::Output;
 
 use super::{count, is};
-use crate::goal::Goal;
 pub(super) use crate::moving::replay;
 use crate::moving::{Source, Stage};
 use crate::server::Server;
 use crate::session::Session;
+use crate::wait_for::WaitFor;
 
 /// `SAVE`: replies when `dump.rdb` is complete. Other clients are served meanwhile.
 pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let number = server.request_save();
-    session.wait(server, Goal::Saved(number), 0);
+    session.wait(server, WaitFor::Saved(number), 0);
 }
 
 /// `BGSAVE [SCHEDULE]`.
@@ -46,7 +46,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
             .error("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot");
     }
     let number = server.request_save();
-    session.wait(server, Goal::Sent(number), 0);
+    session.wait(server, WaitFor::Sent(number), 0);
 }
 
 /// Fails, because only `SYNC` is supported. Replicas then try that.
@@ -78,8 +78,8 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
         return match &server.following {
             Some(following) => {
                 following.stop();
-                let goal = Goal::Independent(Arc::clone(&following.progress));
-                session.wait(server, goal, 0);
+                let wait_for = WaitFor::Independent(Arc::clone(&following.progress));
+                session.wait(server, wait_for, 0);
             }
             None => session.out.status(&server.farewell_after_restart()),
         };

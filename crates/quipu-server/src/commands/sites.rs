@@ -5,11 +5,11 @@ use quipu_site::Log;
 use quipu_store::Output;
 
 use super::{NOT_INTEGER, integer};
-use crate::goal::Goal;
 use crate::resp::{hex, hex_byte};
 use crate::server::Server;
 use crate::session::Session;
 use crate::shared_log::SharedLog;
+use crate::wait_for::WaitFor;
 
 /// `QUIPU.MEMBERS`: lists the name, address and state of each site.
 pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
@@ -60,7 +60,7 @@ pub(super) fn wait(server: &mut Server, session: &mut Session, arguments: &[&[u8
     server.commit();
     // A command that changed nothing has not made a frame.
     let position = session.wrote.min(server.log.end());
-    session.wait(server, Goal::Sites { wanted, position }, millis);
+    session.wait(server, WaitFor::Sites { wanted, position }, millis);
 }
 
 /// `QUIPU.TOKEN`: replies with a token for all changes that a client can have seen at this site, including its own.
@@ -77,7 +77,7 @@ pub(super) fn read_after(server: &mut Server, session: &mut Session, arguments: 
         return session.out.error("ERR invalid token: get one with QUIPU.TOKEN");
     };
     match timeout(arguments[1]) {
-        Ok(millis) => session.wait(server, Goal::Version(version), millis),
+        Ok(millis) => session.wait(server, WaitFor::Version(version), millis),
         Err(problem) => session.out.error(problem),
     }
 }

@@ -32,11 +32,11 @@ impl World {
         });
     }
 
-    fn run_until(&mut self, goal: &str, is_reached: impl Fn(&mut Self) -> bool) {
+    fn run_until(&mut self, wait_for: &str, is_reached: impl Fn(&mut Self) -> bool) {
         let limit = self.now + MAX_DRAIN;
         while !is_reached(self) {
             if self.now >= limit {
-                self.problem.get_or_insert(format!("a stop waits in vain until {goal}"));
+                self.problem.get_or_insert(format!("a stop waits in vain until {wait_for}"));
                 return;
             }
             self.now += 20;

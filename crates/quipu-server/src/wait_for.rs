@@ -12,7 +12,7 @@ use crate::server::Server;
 
 /// A condition that a client waits for.
 #[derive(Debug)]
-pub(crate) enum Goal {
+pub(crate) enum WaitFor {
     /// `wanted` other sites have the log up to `position`.
     Sites { wanted: i64, position: u64 },
     /// This site has all changes of a version.
@@ -29,7 +29,7 @@ pub(crate) enum Goal {
     Independent(Arc<Progress>),
 }
 
-impl Goal {
+impl WaitFor {
     pub(crate) fn is_reached(&self, server: &Server) -> bool {
         match self {
             Self::Sites { wanted, position } => sites_with(server, *position) >= *wanted,
