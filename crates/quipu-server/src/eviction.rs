@@ -73,7 +73,7 @@ impl Server {
         if self.has_script() || self.site.is_loading() {
             return;
         }
-        self.free_remains();
+        self.free_lazily();
         // Another thread can end between the two looks, so their order matters.
         let room = match (self.is_freeing(), self.is_over()) {
             (_, false) => Room::Enough,
@@ -136,7 +136,7 @@ impl Server {
             for _ in 0..SOME {
                 let Some(name) = self.site.store.evict() else { return Room::Full };
                 self.report_evicted(&name);
-                self.free_remains();
+                self.free_lazily();
                 if !self.is_over() {
                     return Room::Enough;
                 }
@@ -156,12 +156,12 @@ impl Server {
     }
 
     /// Frees large removed content in a thread of its own: millions of keys take seconds.
-    pub(crate) fn free_remains(&mut self) {
-        let remains = self.site.store.take_remains();
-        if !remains.is_empty() {
+    pub(crate) fn free_lazily(&mut self) {
+        let lazy_free = self.site.store.take_lazy_free();
+        if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
             std::thread::spawn(move || {
-                drop(remains);
+                drop(lazy_free);
                 drop(freeing);
             });
         }

@@ -226,7 +226,7 @@ impl Server {
         self.wake_links(end);
         self.release_committed();
         self.update_backlog();
-        self.free_remains();
+        self.free_lazily();
     }
 
     /// Passes an event to the site's machine, and carries out its effects. The next commit writes what it has appended to
@@ -377,7 +377,7 @@ impl Server {
         if self.has_script() {
             return;
         }
-        self.free_remains();
+        self.free_lazily();
         self.is_current |= !self.site.is_loading() && self.site.known_to_shared_log().is_some();
         if self.is_first() {
             self.follow_users();

@@ -129,7 +129,7 @@ impl Site {
                 |incarnation, number| versions.iter().all(|version| version.of(incarnation) >= number);
             self.store.forget_recent(has_change, versions.is_empty());
         }
-        drop(self.store.take_remains());
+        drop(self.store.take_lazy_free());
     }
 
     /// Makes the next message about keys that were read here. Links take it when they have room.

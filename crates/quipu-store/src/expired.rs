@@ -34,7 +34,7 @@ impl Object {
 
     /// Returns a time after which something can be left that no site needs any more, or 0: hidden values beside newer ones,
     /// or marks.
-    pub(crate) fn remains(&self) -> u64 {
+    pub(crate) fn lazy_free(&self) -> u64 {
         if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
     }
 

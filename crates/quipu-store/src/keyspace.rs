@@ -17,9 +17,9 @@ use crate::content::{Content, Contents, Short};
 use crate::databases::{DATABASES, place_of};
 use crate::expiries::NEVER;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
+use crate::lazy_free::LazyFree;
 use crate::number::Number;
 use crate::object::Object;
-use crate::remains::Remains;
 use crate::table::{Cells, Table};
 use crate::types::{AnyChange, Fields, Kind, List, Members, Part, SortedSet};
 use ids::Counting;
@@ -75,7 +75,7 @@ pub(crate) struct Keyspace {
     ahead: Vec<u32>,
     expected: u32,
     seed: u64,
-    pub(crate) remains: Remains,
+    pub(crate) lazy_free: LazyFree,
     pub(crate) uses: Uses,
     pub(crate) moves: Moves,
 }
@@ -98,7 +98,7 @@ impl Keyspace {
             ahead: Vec::new(),
             expected: u32::MAX,
             seed,
-            remains: Remains::default(),
+            lazy_free: LazyFree::default(),
             uses: Uses::new(seed),
             moves: Moves::default(),
         }
@@ -261,10 +261,11 @@ impl Keyspace {
             return;
         }
         let (seed, now) = (self.seed, self.now);
-        let (mut needs_care, mut is_moved, mut remains) = (false, false, std::mem::take(&mut self.remains));
+        let (mut needs_care, mut is_moved, mut lazy_free) =
+            (false, false, std::mem::take(&mut self.lazy_free));
         self.change(cell, |object| {
             if change.removes_key() {
-                object.remove_large(author, incarnations, &mut remains);
+                object.remove_large(author, incarnations, &mut lazy_free);
             }
             let has_cells = object.all_parts().any(|part| part.end() > 1);
             is_moved = object.apply(change, author, incarnations, seed) && has_cells && !object.is_empty();
@@ -274,7 +275,7 @@ impl Keyspace {
                 needs_care = object.has_leftovers(me, passed);
             }
         });
-        self.remains = remains;
+        self.lazy_free = lazy_free;
         if is_moved {
             self.moves.note(cell);
         }
@@ -346,7 +347,7 @@ impl Keyspace {
         let mut object = self.contents.take(*short);
         let (was_alive, expiry) = (object.kind().is_some(), object.expiry());
         let was_hidden = was_alive && (expiry, cell) <= self.counted;
-        let remains = object.remains();
+        let lazy_free = object.lazy_free();
         change(&mut object);
         let (is_alive, new_expiry) = (object.kind().is_some(), object.expiry());
         let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
@@ -363,10 +364,10 @@ impl Keyspace {
                 self.expiries.insert((new_expiry, cell));
             }
         }
-        if remains != object.remains() {
-            self.mixed.remove(&(remains, cell));
-            if object.remains() > 0 {
-                self.mixed.insert((object.remains(), cell));
+        if lazy_free != object.lazy_free() {
+            self.mixed.remove(&(lazy_free, cell));
+            if object.lazy_free() > 0 {
+                self.mixed.insert((object.lazy_free(), cell));
             }
         }
         self.counting.note(cell, &object);
@@ -396,7 +397,7 @@ impl Keyspace {
             new.restore(RESERVED, |object| *object = content.to_object().into_owned());
         }
         let mut old = std::mem::replace(self, new);
-        self.remains = std::mem::take(&mut old.remains);
+        self.lazy_free = std::mem::take(&mut old.lazy_free);
         (old.table.len() > 1).then_some(old)
     }
 

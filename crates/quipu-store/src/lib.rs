@@ -49,7 +49,7 @@
 //! - `keyspace.rs`, `table.rs`, `table/cells.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
 //!   counters. `object.rs`: the content of any other key. `scalar.rs`, `value.rs`: strings and counters. `number.rs`: exact
 //!   decimals. `incarnations.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
-//!   `order.rs`: the order of sorted sets. `remains.rs`: removed content whose memory is not free yet. `databases.rs`: the
+//!   `order.rs`: the order of sorted sets. `lazy_free.rs`: removed content whose memory is not free yet. `databases.rs`: the
 //!   names of keys in other databases than 0.
 //! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: values that an expiry hides while newer
 //!   ones are shown. `store/expiry.rs`: setting expiries, and removing what they hide.
@@ -80,6 +80,7 @@ mod frame;
 mod incarnations;
 mod index;
 mod keyspace;
+mod lazy_free;
 pub mod lean;
 mod lookups;
 mod name;
@@ -87,7 +88,6 @@ mod number;
 mod object;
 mod order;
 mod output;
-mod remains;
 mod scalar;
 mod script;
 mod slab;
@@ -106,10 +106,10 @@ pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_numbe
 pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
 pub use databases::DATABASES;
 pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of, results_of};
+pub use lazy_free::LazyFree;
 pub use lookups::Lookups;
 pub use number::parse_integer;
 pub use output::{Output, Recording, Replies, Reply, play};
-pub use remains::Remains;
 pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
 pub use snapshot::{Cursor, LoadedSnapshot};
 pub use store::{Forced, Home, Order, Policy, Receipt, Revisions, Stale, Store};

@@ -14,7 +14,7 @@ use crate::change::{Change, FieldSum, SeenSum, Target, known_sums};
 use crate::expired::Expired;
 use crate::expiries::{Expiries, Expiry, NEVER};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::remains::Remains;
+use crate::lazy_free::LazyFree;
 use crate::scalar::{Bits, Scalar, Tallies};
 use crate::tally::Packed;
 use crate::types::{
@@ -240,10 +240,10 @@ impl Object {
         &mut self,
         author: &Author<'_>,
         incarnations: &Incarnations,
-        remains: &mut Remains,
+        lazy_free: &mut LazyFree,
     ) {
         if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(incarnations) {
-            self.parts.remove_large(remains);
+            self.parts.remove_large(lazy_free);
         }
     }
 

@@ -40,7 +40,7 @@ impl Scratch {
         self.replies.push_back(out.take().pop().unwrap_or(Reply::Null));
         // Nobody needs the changes, or what they have removed.
         self.store.take_frames().for_each(drop);
-        drop(self.store.take_remains());
+        drop(self.store.take_lazy_free());
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {

@@ -79,7 +79,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
 impl Found {
     /// Applies the log, which must be complete up to the position `least`.
     fn read_log(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
-        self.drop_remains(files)?;
+        self.drop_garbage(files)?;
         let logs = self.tail.logs.clone();
         if logs.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
             return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
@@ -125,7 +125,7 @@ impl Found {
 
     /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power cut can bring
     /// back some of the files that were deleted.
-    fn drop_remains(&mut self, files: &impl Files) -> Result<(), OpenError> {
+    fn drop_garbage(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let logs = &mut self.tail.logs;
         let covered = logs.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
         let mut begin = 0;

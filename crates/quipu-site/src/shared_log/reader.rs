@@ -23,7 +23,7 @@ impl Site {
     ) {
         // It decides only for clients that wait for something to read.
         (self.readiness.is_ready, self.readiness.follows) = (true, false);
-        drop((self.store.take_read(), self.store.take_remains()));
+        drop((self.store.take_read(), self.store.take_lazy_free()));
         self.store.settle(members);
         if self.store.has_ids() {
             self.store.forget_ids(members, &VersionVector::default());

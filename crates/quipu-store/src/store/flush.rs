@@ -16,9 +16,9 @@ use crate::content::Content;
 use crate::frame::{Frame, FrameError, Header, Parsed, header};
 use crate::incarnations::{Incarnation, Incarnations};
 use crate::keyspace::Keyspace;
+use crate::lazy_free::LazyFree;
 use crate::lean;
 use crate::object::Object;
-use crate::remains::Remains;
 
 /// Most bytes of frames that a store remembers.
 const MOST: usize = 1 << 20;
@@ -290,8 +290,8 @@ impl Store {
     }
 
     /// Takes large content that was removed. Freeing it can take seconds, so a host does that in another thread.
-    pub fn take_remains(&mut self) -> Remains {
-        std::mem::take(&mut self.keys.remains)
+    pub fn take_lazy_free(&mut self) -> LazyFree {
+        std::mem::take(&mut self.keys.lazy_free)
     }
 }
 

@@ -71,7 +71,7 @@ impl Store {
     pub fn end_save(&mut self) {
         if let Some(save) = self.save.take() {
             // Freeing millions of keys or names takes seconds.
-            self.keys.remains.add(save);
+            self.keys.lazy_free.add(save);
         }
     }
 
@@ -108,7 +108,7 @@ impl Store {
     pub(super) fn save_removed(&mut self, keys: Keyspace) {
         match &mut self.save {
             Some(save) if save.removed.is_none() => save.removed = Some(keys),
-            _ => self.keys.remains.add(keys),
+            _ => self.keys.lazy_free.add(keys),
         }
     }
 
@@ -215,6 +215,6 @@ mod tests {
         write(&mut paris, 5000);
         let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
         assert!((10..=13).contains(&chunks), "{chunks} pieces");
-        assert!(!paris.take_remains().is_empty(), "the names of these keys are freed later");
+        assert!(!paris.take_lazy_free().is_empty(), "the names of these keys are freed later");
     }
 }

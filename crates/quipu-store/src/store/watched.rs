@@ -133,9 +133,9 @@ impl Store {
         self.set_counting(old.counting());
         old.end_save();
         if let Some(keys) = old.keys.replace() {
-            old.keys.remains.add(keys);
+            old.keys.lazy_free.add(keys);
         }
-        self.keys.remains = std::mem::take(&mut old.keys.remains);
+        self.keys.lazy_free = std::mem::take(&mut old.keys.lazy_free);
     }
 
     /// Returns the number of changes of a watched key, or of the reserved one.

@@ -271,7 +271,7 @@ impl Part for Ids {
         other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
     }
 
-    fn leaves_remains(&self) -> bool {
+    fn frees_lazily(&self) -> bool {
         true
     }
 

@@ -13,7 +13,7 @@ use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::incarnations::{Author, Dot, Incarnations};
-use crate::remains::LARGE;
+use crate::lazy_free::LARGE;
 
 /// Elements that are added together. They take memory for a moment.
 const BATCH: usize = 1024;

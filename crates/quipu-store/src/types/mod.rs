@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use crate::Store;
 use crate::change::FieldSum;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::remains::LARGE;
+use crate::lazy_free::LARGE;
 pub(crate) use block::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
 pub(crate) use hash::Fields;
 pub(crate) use id::{Arrival, Id, site_mark};
@@ -164,7 +164,7 @@ pub(crate) trait Part {
     fn gather(&mut self) {}
 
     /// Returns true if something can be left when an author who had seen everything clears the part.
-    fn leaves_remains(&self) -> bool {
+    fn frees_lazily(&self) -> bool {
         false
     }
 

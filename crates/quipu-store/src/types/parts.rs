@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use super::{AnyPart, Dot, Kind, Part};
-use crate::remains::Remains;
+use crate::lazy_free::LazyFree;
 
 /// A type in the list.
 pub(crate) trait Typed: Part + Sized + 'static {
@@ -62,10 +62,10 @@ impl Parts {
     }
 
     /// Removes all large parts of which nothing has to be left.
-    pub(crate) fn remove_large(&mut self, remains: &mut Remains) {
+    pub(crate) fn remove_large(&mut self, lazy_free: &mut LazyFree) {
         for part in std::mem::take(&mut self.0) {
-            if part.is_large() && !part.leaves_remains() {
-                remains.add(part);
+            if part.is_large() && !part.frees_lazily() {
+                lazy_free.add(part);
             } else {
                 self.0.push(part);
             }

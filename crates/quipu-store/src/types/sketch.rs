@@ -153,7 +153,7 @@ impl Part for Shares {
         }
     }
 
-    fn leaves_remains(&self) -> bool {
+    fn frees_lazily(&self) -> bool {
         true
     }
 

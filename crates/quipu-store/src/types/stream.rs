@@ -27,7 +27,7 @@ use super::id::{Added, Arrival, Id};
 use super::{ENTRIES, ENTRY, Part, Sequence, extrapolate, take};
 use crate::change::FieldSum;
 use crate::incarnations::{Author, Dot, Incarnations};
-use crate::remains::LARGE;
+use crate::lazy_free::LARGE;
 use crate::steps::write;
 use crate::{Store, lean};
 use authors::Authors;
