@@ -26,7 +26,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
         out.bulk(value.as_bytes());
     }
     out.bulk(b"proto");
-    out.integer(if out.is_third { 3 } else { 2 });
+    out.integer(if out.is_resp3 { 3 } else { 2 });
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
     let role = if server.site.only_reads() { "replica" } else { "master" };
@@ -329,7 +329,7 @@ fn keyspace(server: &Server, text: &mut String) -> std::fmt::Result {
 
 /// Returns a line of `CLIENT LIST`. Values that this server does not measure are 0.
 pub(crate) fn client(server: &Server, client: &Client) -> String {
-    let ClientState { names, patterns, queued, is_third, database } = client.state.get();
+    let ClientState { names, patterns, queued, is_resp3, database } = client.state.get();
     let (now, mode) = (server.site.store.now(), server.tracking.clients.get(&client.id));
     let seconds = |since: u64| now.saturating_sub(since) / 1000;
     let flags = [
@@ -362,7 +362,7 @@ pub(crate) fn client(server: &Server, client: &Client) -> String {
         client.command.get(),
         client.user.borrow(),
         redirect(mode),
-        if is_third { 3 } else { 2 },
+        if is_resp3 { 3 } else { 2 },
         client.library.borrow(),
         client.library_version.borrow(),
     )

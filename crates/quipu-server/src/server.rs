@@ -149,7 +149,7 @@ pub(crate) struct ClientState {
     pub(crate) patterns: usize,
     /// Commands in its transaction, if one is open.
     pub(crate) queued: Option<usize>,
-    pub(crate) is_third: bool,
+    pub(crate) is_resp3: bool,
     pub(crate) database: usize,
 }
 

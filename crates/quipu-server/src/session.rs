@@ -228,7 +228,7 @@ impl Session {
         if !self.is_authorized && !command.is(commands::OPEN) {
             return Err("NOAUTH Authentication required.".to_owned());
         }
-        if !self.out.is_third && !self.subscriptions.is_empty() && !command.is(commands::SUBSCRIBED) {
+        if !self.out.is_resp3 && !self.subscriptions.is_empty() && !command.is(commands::SUBSCRIBED) {
             return Err(format!(
                 "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
             ));
@@ -404,7 +404,7 @@ impl Session {
         self.client.buffers.is_protected.set(false);
         self.database = 0;
         self.silence = Silence::None;
-        self.out.is_third = false;
+        self.out.is_resp3 = false;
         self.client.user.replace(DEFAULT.to_owned());
         self.is_authorized = server.acl.users.is_open();
         self.show_state();
@@ -417,7 +417,7 @@ impl Session {
             names,
             patterns,
             queued: self.transaction.queued(),
-            is_third: self.out.is_third,
+            is_resp3: self.out.is_resp3,
             database: self.database,
         };
         self.client.state.set(state);

@@ -316,7 +316,7 @@ impl Script {
             let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
             reply(
                 self.engine.machine.results().first(),
-                Types { is_third: self.state.is_third, are_all_known },
+                Types { is_resp3: self.state.is_resp3, are_all_known },
                 out,
             );
         }

@@ -15,7 +15,7 @@ pub(super) fn ping(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     match arguments {
         [_, _, ..] => session.out.error("ERR wrong number of arguments for 'ping' command"),
         // Subscribers that use RESP2 expect everything in the form of a message.
-        _ if !session.out.is_third && !session.subscriptions.is_empty() => {
+        _ if !session.out.is_resp3 && !session.subscriptions.is_empty() => {
             session.out.array(2);
             session.out.bulk(b"pong");
             session.out.bulk(arguments.first().copied().unwrap_or_default());
@@ -144,8 +144,8 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
         None => (None, arguments),
         Some((version, rest)) => (Some(*version), rest),
     };
-    let is_third = match version.map(integer) {
-        None => session.out.is_third,
+    let is_resp3 = match version.map(integer) {
+        None => session.out.is_resp3,
         Some(Some(2)) => false,
         Some(Some(3)) => true,
         Some(Some(_)) => return session.out.error("NOPROTO unsupported protocol version"),
@@ -179,7 +179,7 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
     if let Some(name) = name {
         session.client.name.replace(name);
     }
-    session.out.is_third = is_third;
+    session.out.is_resp3 = is_resp3;
     session.show_state();
     info::hello(server, &mut session.out, session.client.id);
 }

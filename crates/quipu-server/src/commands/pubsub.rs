@@ -118,7 +118,7 @@ impl Session {
         match message {
             Message::Line(line) => self.out.bytes.extend_from_slice(line),
             Message::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),
-            Message::NoRedirect(client) if self.out.is_third => {
+            Message::NoRedirect(client) if self.out.is_resp3 => {
                 self.out.push(2);
                 self.out.bulk(b"tracking-redir-broken");
                 self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
@@ -138,7 +138,7 @@ impl Session {
 
     /// Writes that copies are out of date. RESP2 knows such messages only as published ones.
     fn deliver_stale(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
-        if self.out.is_third {
+        if self.out.is_resp3 {
             self.out.push(2);
             self.out.bulk(b"invalidate");
         } else if is_redirected && !self.subscriptions.is_empty() {

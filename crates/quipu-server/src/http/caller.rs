@@ -124,7 +124,7 @@ impl Caller {
             match job {
                 Job::Begin(command, result) => {
                     self.session.reset(&mut self.server.borrow_mut());
-                    self.session.out.is_third = true;
+                    self.session.out.is_resp3 = true;
                     let is_open = self.session.is_authorized;
                     let reply = self.run(command).await;
                     let is_authorized = self.session.is_authorized;
@@ -147,7 +147,7 @@ impl Caller {
             // HTTP can report what RESP cannot, so the connection stays.
             self.session.client.is_over_output_limit.set(false);
             self.session.out = Writer::default();
-            self.session.out.is_third = true;
+            self.session.out.is_resp3 = true;
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
         let mut server = self.server.borrow_mut();

@@ -7,14 +7,14 @@ use quipu_store::Output;
 pub(crate) struct Writer {
     pub(crate) bytes: Vec<u8>,
     /// True for RESP3.
-    pub(crate) is_third: bool,
+    pub(crate) is_resp3: bool,
     /// The maximum size of `bytes`. It becomes 0 when a reply exceeds it, and `bytes` is incomplete from then on.
     limit: usize,
 }
 
 impl Default for Writer {
     fn default() -> Self {
-        Self { bytes: Vec::new(), is_third: false, limit: usize::MAX }
+        Self { bytes: Vec::new(), is_resp3: false, limit: usize::MAX }
     }
 }
 
@@ -100,7 +100,7 @@ impl Writer {
 
     /// Begins a message that is not a reply.
     pub(crate) fn push(&mut self, length: usize) {
-        self.length(if self.is_third { b'>' } else { b'*' }, length);
+        self.length(if self.is_resp3 { b'>' } else { b'*' }, length);
     }
 }
 
@@ -128,11 +128,11 @@ impl Output for Writer {
     }
 
     fn number(&mut self, text: &str) {
-        if self.is_third { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
+        if self.is_resp3 { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
     }
 
     fn boolean(&mut self, value: bool) {
-        if self.is_third {
+        if self.is_resp3 {
             self.put(if value { b"#t\r\n" } else { b"#f\r\n" });
         } else {
             self.integer(value.into());
@@ -140,11 +140,11 @@ impl Output for Writer {
     }
 
     fn big_number(&mut self, digits: &str) {
-        if self.is_third { self.line(b'(', digits.as_bytes()) } else { self.bulk(digits.as_bytes()) }
+        if self.is_resp3 { self.line(b'(', digits.as_bytes()) } else { self.bulk(digits.as_bytes()) }
     }
 
     fn verbatim(&mut self, [first, second, third]: [u8; 3], text: &[u8]) {
-        if self.is_third {
+        if self.is_resp3 {
             self.length(b'=', text.len() + 4);
             self.put(&[first, second, third, b':']);
             self.payload(text);
@@ -154,11 +154,11 @@ impl Output for Writer {
     }
 
     fn null(&mut self) {
-        self.put(if self.is_third { b"_\r\n" } else { b"$-1\r\n" });
+        self.put(if self.is_resp3 { b"_\r\n" } else { b"$-1\r\n" });
     }
 
     fn null_array(&mut self) {
-        self.put(if self.is_third { b"_\r\n" } else { b"*-1\r\n" });
+        self.put(if self.is_resp3 { b"_\r\n" } else { b"*-1\r\n" });
     }
 
     fn array(&mut self, length: usize) {
@@ -166,29 +166,29 @@ impl Output for Writer {
     }
 
     fn map(&mut self, pairs: usize) {
-        if self.is_third { self.length(b'%', pairs) } else { self.length(b'*', 2 * pairs) }
+        if self.is_resp3 { self.length(b'%', pairs) } else { self.length(b'*', 2 * pairs) }
     }
 
     fn set(&mut self, length: usize) {
-        self.length(if self.is_third { b'~' } else { b'*' }, length);
+        self.length(if self.is_resp3 { b'~' } else { b'*' }, length);
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.length(b'*', if self.is_third { pairs } else { 2 * pairs });
+        self.length(b'*', if self.is_resp3 { pairs } else { 2 * pairs });
     }
 
     fn pair(&mut self) {
-        if self.is_third {
+        if self.is_resp3 {
             self.length(b'*', 2);
         }
     }
 
     fn streams(&mut self, streams: usize) {
-        self.length(if self.is_third { b'%' } else { b'*' }, streams);
+        self.length(if self.is_resp3 { b'%' } else { b'*' }, streams);
     }
 
     fn stream(&mut self) {
-        if !self.is_third {
+        if !self.is_resp3 {
             self.length(b'*', 2);
         }
     }

@@ -46,7 +46,7 @@ pub(super) struct State {
     pub(super) flags: Flags,
     is_read_only: bool,
     /// True if the script has asked for the types of RESP3.
-    pub(super) is_third: bool,
+    pub(super) is_resp3: bool,
     pub(super) has_written: bool,
     /// True if the script has asked that its writes be left out of the log or of replication.
     hides_writes: bool,
@@ -112,7 +112,7 @@ impl<'a> Context<'a> {
 
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
-        let mut reply = LuaReply::new(call.maker(), self.state.is_third);
+        let mut reply = LuaReply::new(call.maker(), self.state.is_resp3);
         match args(call) {
             Ok(args) => {
                 let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
@@ -238,7 +238,7 @@ impl<'a> Context<'a> {
         if !(2..=3).contains(&version) {
             return Err(plain(call, "ERR RESP version must be 2 or 3."));
         }
-        self.state.is_third = version == 3;
+        self.state.is_resp3 = version == 3;
         Ok(())
     }
 

@@ -20,7 +20,7 @@ const DOUBLE: usize = 768;
 pub(super) struct LuaReply {
     maker: Maker,
     /// True if the script has asked for the types of RESP3.
-    is_third: bool,
+    is_resp3: bool,
     /// Incomplete tables.
     open: Vec<Open>,
     done: Value,
@@ -49,8 +49,8 @@ enum Kind {
 }
 
 impl LuaReply {
-    pub(super) const fn new(maker: Maker, is_third: bool) -> Self {
-        Self { maker, is_third, open: Vec::new(), done: Value::Nil, is_error: false, is_full: false }
+    pub(super) const fn new(maker: Maker, is_resp3: bool) -> Self {
+        Self { maker, is_resp3, open: Vec::new(), done: Value::Nil, is_error: false, is_full: false }
     }
 
     /// Returns the value, unless it needs too much memory.
@@ -101,7 +101,7 @@ impl LuaReply {
     }
 
     fn begin(&mut self, kind: Kind, missing: usize) {
-        let kind = if self.is_third { kind } else { Kind::List };
+        let kind = if self.is_resp3 { kind } else { Kind::List };
         let (elements, entries) = match kind {
             Kind::List => (missing, 0),
             Kind::Map => (0, missing / 2),
@@ -148,12 +148,12 @@ impl Output for LuaReply {
 
     fn number(&mut self, text: &str) {
         let number = || Value::Table(self.field(b"double", Value::Number(text.parse().unwrap_or(0.0))));
-        let value = if self.is_third { number() } else { self.maker.text(text.as_bytes()) };
+        let value = if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) };
         self.push(value);
     }
 
     fn null(&mut self) {
-        self.push(if self.is_third { Value::Nil } else { Value::Bool(false) });
+        self.push(if self.is_resp3 { Value::Nil } else { Value::Bool(false) });
     }
 
     fn null_array(&mut self) {
@@ -173,21 +173,21 @@ impl Output for LuaReply {
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.begin(Kind::List, if self.is_third { pairs } else { 2 * pairs });
+        self.begin(Kind::List, if self.is_resp3 { pairs } else { 2 * pairs });
     }
 
     fn pair(&mut self) {
-        if self.is_third {
+        if self.is_resp3 {
             self.begin(Kind::List, 2);
         }
     }
 
     fn streams(&mut self, streams: usize) {
-        self.begin(Kind::Map, if self.is_third { 2 * streams } else { streams });
+        self.begin(Kind::Map, if self.is_resp3 { 2 * streams } else { streams });
     }
 
     fn stream(&mut self) {
-        if !self.is_third {
+        if !self.is_resp3 {
             self.begin(Kind::List, 2);
         }
     }
@@ -197,7 +197,7 @@ impl Output for LuaReply {
 #[derive(Clone, Copy)]
 pub(super) struct Types {
     /// True if the script has asked for the types of RESP3.
-    pub(super) is_third: bool,
+    pub(super) is_resp3: bool,
     /// False if the receiver knows no booleans, big numbers and verbatim strings.
     pub(super) are_all_known: bool,
 }
@@ -293,8 +293,8 @@ impl Types {
         match value {
             Value::Text(text) => out.bulk(text.bytes()),
             Value::Number(number) => out.integer(to_integer(*number)),
-            Value::Bool(value) if self.is_third && self.are_all_known => out.boolean(*value),
-            Value::Bool(value) if self.is_third || *value => out.integer((*value).into()),
+            Value::Bool(value) if self.is_resp3 && self.are_all_known => out.boolean(*value),
+            Value::Bool(value) if self.is_resp3 || *value => out.integer((*value).into()),
             Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
             Value::Table(table) => self.write_table(table, out, depth + 1),
             _ => out.null(),
