@@ -430,7 +430,7 @@ async fn wait(
             }
         }
     };
-    let patience = async {
+    let timeout = async {
         match millis {
             0 => pending().await,
             _ => sleep(Duration::from_millis(millis)).await,
@@ -444,7 +444,7 @@ async fn wait(
         // A client that has gone takes no element.
         read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
         () = over => Ok(()),
-        () = patience => Ok(()),
+        () = timeout => Ok(()),
     }
 }
 

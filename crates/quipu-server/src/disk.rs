@@ -25,7 +25,7 @@ use crate::housekeeping::{Chore, Housekeeper};
 use crate::tasks::spawn_thread;
 
 /// Time for which a server that stops waits for a disk that refuses writes.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Interval at which the thread looks whether a sync is due. With `--fsync always`, changes of other sites also wait this
 /// long for a sync, because their authors have them on disk.
@@ -285,7 +285,7 @@ impl Disk {
         let (done, mut wait) = mpsc::unbounded_channel();
         self.keep(Chore::Finish(done));
         let mut refused = Duration::ZERO;
-        while refused < PATIENCE {
+        while refused < TIMEOUT {
             if timeout(LOOK_EVERY, wait.recv()).await.is_ok() {
                 return true;
             }

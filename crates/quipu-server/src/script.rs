@@ -64,7 +64,7 @@ impl Server {
     /// error.
     pub(crate) fn hold(&self, command: Known) -> Option<Result<After, &'static str>> {
         let script = self.script.as_ref().filter(|_| !command.is_beside_scripts())?;
-        let is_patient = script.since.elapsed() < Duration::from_millis(self.patience);
+        let is_patient = script.since.elapsed() < Duration::from_millis(self.timeout);
         Some(if is_patient { Ok(After::Retry) } else { Err(script.busy()) })
     }
 

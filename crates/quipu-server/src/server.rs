@@ -70,7 +70,7 @@ pub(crate) struct Server {
     /// The script that is paused, so that other clients are served.
     pub(crate) script: Option<Running>,
     /// Time for which commands wait for a script before they are refused, in milliseconds.
-    pub(crate) patience: u64,
+    pub(crate) timeout: u64,
     pub(crate) pause: Option<Pause>,
     /// The names of the settings that clients have changed.
     pub(crate) changed_settings: BTreeSet<String>,
@@ -192,7 +192,7 @@ impl Server {
             events: Events::default(),
             tracking: Tracking::default(),
             script: None,
-            patience: 5000,
+            timeout: 5000,
             pause: None,
             changed_settings: BTreeSet::new(),
             tuning: BTreeMap::new(),

@@ -130,10 +130,10 @@ impl Progress {
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
         let mut steps = self.pass_known(log)?;
-        let patience = AGAIN_AFTER + self.on_the_way as u64 / BYTES_PER_MS;
+        let timeout = AGAIN_AFTER + self.on_the_way as u64 / BYTES_PER_MS;
         if self.known == log.end() {
             self.heard = now;
-        } else if now.saturating_sub(self.heard) >= patience && self.arrived > self.in_transit {
+        } else if now.saturating_sub(self.heard) >= timeout && self.arrived > self.in_transit {
             (self.own, self.others, self.on_the_way, self.heard) = (self.known, self.known, 0, now);
         }
         self.own = self.own.max(self.known);

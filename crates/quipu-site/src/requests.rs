@@ -39,7 +39,7 @@ pub(crate) use watch::is_digest;
 const SILENCE: u64 = 2000;
 
 /// Longest time for which a client waits, in milliseconds.
-pub(crate) const PATIENCE: u64 = 10_000;
+pub(crate) const TIMEOUT: u64 = 10_000;
 
 /// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
 const MAX_REQUEST: usize = 1000 << 20;
@@ -379,7 +379,7 @@ impl Site {
                 self.silence_of(home.as_str()).map_or(0, |silence| now.steady.saturating_sub(silence));
             let Some(request) = self.requests.open.get_mut(&number) else { continue };
             request.present = request.present.max(heard);
-            if now.steady - request.present >= SILENCE || now.steady - request.since >= PATIENCE {
+            if now.steady - request.present >= SILENCE || now.steady - request.since >= TIMEOUT {
                 let outcome = request.serial.map_or(Outcome::Refused(home.to_string()), |_| Outcome::Unknown);
                 self.abandon(number);
                 out.push(Effect::Answer(number, outcome));

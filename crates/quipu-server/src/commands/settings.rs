@@ -37,8 +37,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ("bind", |server| bind(server), |server, value| only(&bind(server), value)),
     (
         "busy-reply-threshold",
-        |server| server.patience.to_string(),
-        |server, value| number(value, 0).map(|number| server.patience = number),
+        |server| server.timeout.to_string(),
+        |server, value| number(value, 0).map(|number| server.timeout = number),
     ),
     (
         "client-output-buffer-limit",
@@ -120,8 +120,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "lua-time-limit",
-        |server| server.patience.to_string(),
-        |server, value| number(value, 0).map(|number| server.patience = number),
+        |server| server.timeout.to_string(),
+        |server, value| number(value, 0).map(|number| server.timeout = number),
     ),
     (
         "maxclients",

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quipu_rdb::{Error, Input};
 
 /// Time for a connection, and for a reply while a client waits.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The Redis that is followed.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ pub(crate) struct Source {
 impl Source {
     pub(super) fn connect(&self) -> io::Result<TcpStream> {
         let stream = connect((&*self.host, self.port))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_write_timeout(Some(TIMEOUT))?;
         Ok(stream)
     }
 
@@ -42,7 +42,7 @@ impl Source {
     /// replies with an error, that is written to `refusal`.
     pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
         let mut output = self.connect().ok()?;
-        output.set_read_timeout(Some(PATIENCE)).ok()?;
+        output.set_read_timeout(Some(TIMEOUT)).ok()?;
         let mut input = Input::new(output.try_clone().ok()?);
         self.log_in(&mut input, &mut output).map_err(|error| *refusal = error).ok()?;
         request(&mut output, &["INFO", "replication"]).ok()?;
@@ -73,7 +73,7 @@ impl fmt::Display for Source {
 pub fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     let mut result = Err(io::Error::new(ErrorKind::NotFound, "the host name does not resolve"));
     for address in address.to_socket_addrs()? {
-        result = TcpStream::connect_timeout(&address, PATIENCE);
+        result = TcpStream::connect_timeout(&address, TIMEOUT);
         if result.is_ok() {
             break;
         }

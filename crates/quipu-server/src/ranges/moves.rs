@@ -20,7 +20,7 @@ use crate::{StartError, shared_log, start, stop};
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Longest time for the site that takes a shard over.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
 enum Step {
@@ -175,7 +175,7 @@ async fn give(server: &Rc<Handle>, range: u16) {
 /// Waits until another site has all changes of a shard. The log that all share is not enough, because it can lose its end.
 async fn is_taken_over(shard: &Handle) -> bool {
     let (begin, end) = (instant(), shard.borrow().log.end());
-    while begin.elapsed() < PATIENCE {
+    while begin.elapsed() < TIMEOUT {
         if shard.borrow().site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end) {
             return true;
         }

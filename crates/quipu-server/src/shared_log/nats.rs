@@ -24,7 +24,7 @@ use crate::ranges::Range;
 const NAME: &str = "quipu";
 
 /// Longest time that a request may take while a session begins.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval of the pings that close the socket of a session which has ended with unsent bytes.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
@@ -175,8 +175,8 @@ async fn open(
 ) -> Result<Client, Error> {
     let mut options = ConnectOptions::new()
         .name(format!("quipu {site}"))
-        .connection_timeout(PATIENCE)
-        .request_timeout(Some(PATIENCE))
+        .connection_timeout(TIMEOUT)
+        .request_timeout(Some(TIMEOUT))
         .ping_interval(PING_INTERVAL)
         // The next session has a connection of its own.
         .max_reconnects(1)
@@ -229,7 +229,7 @@ impl Engine {
         let client = open(log, &servers, site, tell).await?;
         let context =
             |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
-        let (first, context) = (context(PATIENCE), context(MAX_WAIT));
+        let (first, context) = (context(TIMEOUT), context(MAX_WAIT));
         let traffic = Rc::new(Traffic::new(client.statistics()));
         let stream = format!("{name}-0");
         check_ranges(&first, &family, &stream, range).await?;

@@ -62,7 +62,7 @@ impl Command {
         let reading = self.reading(arguments);
         let time = match reading.and_then(|reading| reading.block) {
             Some(millis) => milliseconds(millis),
-            None if self.name == "quipu.stock" => Ok(stock::PATIENCE),
+            None if self.name == "quipu.stock" => Ok(stock::TIMEOUT),
             None if self.counts_after_timeout() => seconds(arguments.first().copied().unwrap_or_default()),
             None => seconds(arguments.last().copied().unwrap_or_default()),
         };

@@ -4,7 +4,7 @@ use super::{Arguments, Command, Failure, integer, is, once, usage};
 use crate::{Output, Store};
 
 /// Longest time for which a buyer waits for other sites, in milliseconds.
-pub(super) const PATIENCE: u64 = 10_000;
+pub(super) const TIMEOUT: u64 = 10_000;
 
 impl Command {
     /// Returns true for a call that changes nothing, although others of the same command do.

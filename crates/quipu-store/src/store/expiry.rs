@@ -23,7 +23,7 @@ use crate::types::Fields;
 const TIMES: u64 = 600_000;
 
 /// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
-const PATIENCE: u64 = 2_000;
+const TIMEOUT: u64 = 2_000;
 
 /// Keys that a call of [`Store::expire`] examines in vain at most, for each one that it may remove. A site that returns after a
 /// while does not know the expiries of many keys yet.
@@ -144,7 +144,7 @@ impl Store {
                 let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me;
                 // One site is enough. The others wait whether it does its work.
                 let is_due =
-                    self.format < TIMED || place.0 + PATIENCE <= until || object.expiries.iter().any(is_own);
+                    self.format < TIMED || place.0 + TIMEOUT <= until || object.expiries.iter().any(is_own);
                 if is_due && passed.all(|expiry| is_known(expiry.dot)) {
                     due.push(name.to_vec());
                 } else if since > 0 {
