@@ -30,7 +30,7 @@ use crate::turn::{OUTPUT, Stop, execute};
 use crate::wait_for::WaitFor;
 use crate::{link, metrics, script};
 
-/// Most bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
+/// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
 /// given the password does not read its replies.
 const INPUT: usize = 1 << 20;
 
@@ -367,9 +367,9 @@ async fn finish(
     if outgoing.is_done() {
         return Ok(());
     }
-    let most = if session.is_authorized { COMMAND } else { INPUT };
+    let max = if session.is_authorized { COMMAND } else { INPUT };
     let read = async {
-        match read_ahead(reader, input, most, &session.client).await {
+        match read_ahead(reader, input, max, &session.client).await {
             // The client may still read.
             Ok(()) => pending().await,
             Err(error) => error,
@@ -448,15 +448,15 @@ async fn wait(
     }
 }
 
-/// Keeps reading until the client sends no more. Pauses for ever once the input has the size `most`.
+/// Keeps reading until the client sends no more. Pauses for ever once the input has the size `max`.
 async fn read_ahead(
     reader: &mut ReadEnd,
     input: &mut Vec<u8>,
-    most: usize,
+    max: usize,
     client: &Client,
 ) -> io::Result<()> {
-    while input.len() < most {
-        if read(reader, input, most, client).await? == 0 {
+    while input.len() < max {
+        if read(reader, input, max, client).await? == 0 {
             return Ok(());
         }
     }

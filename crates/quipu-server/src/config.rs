@@ -41,13 +41,13 @@ pub struct Config {
     pub password: Option<String>,
     /// Secret of the cluster, which all its sites share.
     pub secret: Option<String>,
-    /// Most clients at a time.
+    /// Maximum number of clients at a time.
     pub max_clients: usize,
-    /// Most clients from one address at a time. 0 means no limit.
+    /// Maximum number of clients from one address at a time. 0 means no limit.
     pub max_clients_per_address: usize,
-    /// Most commands of one client in a second. 0 means no limit.
+    /// Maximum number of commands of one client in a second. 0 means no limit.
     pub max_commands: u64,
-    /// Most memory in bytes. Above it, keys are removed or writes refused. 0 means no limit.
+    /// Maximum memory in bytes. Above it, keys are removed or writes refused. 0 means no limit.
     pub max_memory: u64,
     /// The keys that are removed when memory is full.
     pub policy: Policy,

@@ -31,10 +31,10 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// long for a sync, because their authors have them on disk.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Most bytes that the main thread writes itself.
+/// Maximum number of bytes that the main thread writes itself.
 const SHORT: usize = 256 << 10;
 
-/// Most parts of a snapshot that may wait for the disk.
+/// Maximum number of parts of a snapshot that may wait for the disk.
 const PARTS: u64 = 4;
 
 /// A job for the thread that writes the log.

@@ -116,8 +116,8 @@ impl Server {
     /// A server that only reads the log of the sites keeps what they have. The buffers of clients have their own limit: if they
     /// counted here, one slow reader would evict keys at all sites.
     fn is_over(&self) -> bool {
-        let most = if self.site.only_reads() { 0 } else { self.config.max_memory };
-        most > 0 && used_memory(self).saturating_sub(self.budget.total()) > most
+        let max = if self.site.only_reads() { 0 } else { self.config.max_memory };
+        max > 0 && used_memory(self).saturating_sub(self.budget.total()) > max
     }
 
     fn evict(&mut self) -> Room {

@@ -10,7 +10,7 @@ use crate::clock;
 use crate::server::Server;
 use crate::small_map::SmallMap;
 
-/// Most samples of an event that are kept, as in Redis.
+/// Maximum number of samples of an event that are kept, as in Redis.
 const KEPT: usize = 160;
 
 /// Size of a graph in characters.

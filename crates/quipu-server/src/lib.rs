@@ -160,22 +160,22 @@ const TICK: Duration = Duration::from_millis(100);
 /// A commit follows when clients were served this many times in a row without sending a command.
 const LOOKS: usize = 2;
 
-/// Most times that clients are served between a change and its commit. Larger frames cost less for each change.
-const MOST_LOOKS: usize = 16;
+/// Maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
+const MAX_YIELDS: usize = 16;
 
 /// Number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
 const ENOUGH: u64 = 1000;
 
-/// Least growth of the log, in bytes, after which a snapshot of the content is made.
+/// Minimum growth of the log, in bytes, after which a snapshot of the content is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
 
-/// Least time between the beginnings of two snapshots, in milliseconds.
+/// Minimum time between the beginnings of two snapshots, in milliseconds.
 const SNAPSHOT_EVERY: u64 = 10_000;
 
 /// Size of the chunks in which a snapshot is made; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
-/// Most keys that the message about unsaved changes names.
+/// Maximum number of keys that the message about unsaved changes names.
 const NAMED: usize = 10;
 
 /// Information about a server that has begun to listen.
@@ -420,7 +420,7 @@ async fn commit_all(server: Rc<Handle>) {
         // Other clients may have sent commands meanwhile. Their changes go into the same frame.
         let first = server.borrow().stats.commands;
         let (mut quiet, mut commands) = (0, first);
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_YIELDS {
             yield_now().await;
             let before = std::mem::replace(&mut commands, server.borrow().stats.commands);
             quiet = if commands == before { quiet + 1 } else { 0 };

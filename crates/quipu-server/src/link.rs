@@ -56,7 +56,7 @@ pub(crate) use state::{EndedLink, Link, close_all};
 /// Longest message while the other end has not proved that it knows the secret, in bytes.
 const STRANGERS_LONGEST: usize = 16 << 10;
 
-/// Least time between two small batches. Under load, fewer and larger messages cost less.
+/// Minimum time between two small batches. Under load, fewer and larger messages cost less.
 const PACE: Duration = Duration::from_millis(2);
 
 /// Longest time between two reports.

@@ -89,11 +89,11 @@ pub(crate) fn admit(
 ) -> Result<Rc<Client>, &'static str> {
     let mut server = server.borrow_mut();
     server.stats.connections += 1;
-    let most = server.config.max_clients_per_address;
+    let max = server.config.max_clients_per_address;
     let is_same = |client: &&Rc<Client>| client.ip == Some(address.ip());
     let problem = if server.clients.len() >= server.config.max_clients {
         "ERR max number of clients reached"
-    } else if most > 0 && server.clients.values().filter(is_same).count() >= most {
+    } else if max > 0 && server.clients.values().filter(is_same).count() >= max {
         "ERR max number of clients from this address reached"
     } else {
         ""

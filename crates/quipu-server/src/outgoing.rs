@@ -16,7 +16,7 @@ use crate::config::Fsync;
 use crate::server::Server;
 use crate::stream::WriteEnd;
 
-/// Most room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
+/// Maximum room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
 const ROOM: usize = 16 << 10;
 
 /// The size from which waiting replies give up their spare capacity, which no limit counts.

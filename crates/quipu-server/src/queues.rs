@@ -9,8 +9,8 @@ use quipu_store::{Replies, Reply, lean};
 
 use crate::server::Server;
 
-/// Most queues that are shown. The one that was used first makes room.
-const MOST: usize = 100;
+/// Maximum number of queues that are shown. The one that was used first makes room.
+const MAX_QUEUES: usize = 100;
 
 /// Longest key that is shown, in bytes.
 const LONGEST: usize = 256;
@@ -41,7 +41,7 @@ impl Queues {
         {
             return;
         }
-        if self.shown.len() == MOST {
+        if self.shown.len() == MAX_QUEUES {
             self.shown.pop_front();
         }
         self.shown.push_back(Queue { database, key: key.to_vec(), length: 0 });

@@ -9,10 +9,10 @@ pub(crate) use writer::Writer;
 /// Longest argument, in bytes, as in Redis.
 pub(crate) const ARGUMENT: usize = 512 << 20;
 
-/// Most arguments of one command. More do not fit into 1 GB.
+/// Maximum number of arguments of one command. More do not fit into 1 GB.
 const ARGUMENTS: usize = (1 << 30) / SHORTEST;
 
-/// Most digits of a number that is read the fast way.
+/// Maximum number of digits of a number that is read the fast way.
 const SHORT: usize = 10;
 
 /// Longest line: an inline command, or a length.

@@ -108,8 +108,8 @@ impl Server {
 
     /// Passes `maxmemory` to the store, and writes the messages of `redis.log`. Scripts of other sites need this periodically.
     pub(crate) fn tend_scripts(&mut self) {
-        let most = usize::try_from(self.config.max_memory).ok().filter(|most| *most > 0);
-        self.site.store.limit_scripts(most);
+        let max = usize::try_from(self.config.max_memory).ok().filter(|max| *max > 0);
+        self.site.store.limit_scripts(max);
         let log = self.site.store.take_script_log();
         for (level, text) in log.messages {
             let levels = [Level::Debug, Level::Verbose, Level::Notice];

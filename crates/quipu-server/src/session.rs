@@ -140,9 +140,9 @@ impl Session {
                 After::Go
             });
         }
-        let most = server.config.max_commands;
-        if most > 0
-            && let Some(problem) = self.client.refuse_haste(most, server.site.store.now())
+        let max = server.config.max_commands;
+        if max > 0
+            && let Some(problem) = self.client.refuse_haste(max, server.site.store.now())
         {
             self.refuse(server, command, &problem);
         } else if let Err(problem) = self.check(server, command, args) {

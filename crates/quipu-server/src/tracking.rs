@@ -12,8 +12,8 @@ use crate::channels::Message;
 use crate::commands::keys_of;
 use crate::server::Server;
 
-/// Most keys that are remembered by default, as in Redis.
-const MOST: usize = 1_000_000;
+/// Maximum number of keys that are remembered by default, as in Redis.
+const MAX_KEYS: usize = 1_000_000;
 
 /// The maximum memory of these keys, in bytes: an eighth of `maxmemory`, within these bounds.
 const MIN_BYTES: u64 = 1 << 20;
@@ -25,8 +25,8 @@ const PREFIX_OVERHEAD: usize = 64;
 /// The clients that use tracking.
 pub(crate) struct Tracking {
     pub(crate) clients: BTreeMap<u64, Mode>,
-    /// Most keys that are remembered.
-    pub(crate) most: usize,
+    /// Maximum number of keys that are remembered.
+    pub(crate) max: usize,
     /// The keys that have changed since the last commit, each with the client that changed it last. Only for clients that
     /// follow prefixes.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
@@ -34,7 +34,7 @@ pub(crate) struct Tracking {
 
 impl Default for Tracking {
     fn default() -> Self {
-        Self { clients: BTreeMap::new(), most: MOST, changed: BTreeMap::new() }
+        Self { clients: BTreeMap::new(), max: MAX_KEYS, changed: BTreeMap::new() }
     }
 }
 
@@ -143,14 +143,14 @@ impl Server {
             return;
         }
         // 0 means no limit, as in Redis.
-        let most = if self.tracking.most == 0 { usize::MAX } else { self.tracking.most };
+        let max = if self.tracking.max == 0 { usize::MAX } else { self.tracking.max };
         let max_bytes = match self.config.max_memory {
             0 => MAX_BYTES,
             max_memory => (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES),
         };
         for key in keys_of(command, args) {
             let name = store.name_of(key).into_owned();
-            store.note_reader(&name, client, most, max_bytes);
+            store.note_reader(&name, client, max, max_bytes);
         }
         store.select_all();
     }

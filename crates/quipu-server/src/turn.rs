@@ -8,7 +8,7 @@ use crate::server::Server;
 use crate::session::{After, Session};
 use crate::wait_for::WaitFor;
 
-/// Most commands that are read before the first of them is executed.
+/// Maximum number of commands that are read before the first of them is executed.
 const AHEAD: usize = 32;
 
 /// Replies are sent when they have grown to this size, even if more commands wait.
@@ -91,9 +91,9 @@ fn read_ahead<'a>(
 ) {
     commands.clear();
     // The password changes the limits for later commands.
-    let most = if is_authorized { AHEAD } else { 1 };
+    let max = if is_authorized { AHEAD } else { 1 };
     let (all, mut previous) = (input.len(), &input[..0]);
-    while commands.len() < most && all - input.len() < SHARE {
+    while commands.len() < max && all - input.len() < SHARE {
         let similar = commands.last().and_then(|(args, _)| parse_similar(previous, args, input));
         let (args, length) = match similar.map(|args| (args, previous.len())) {
             Some(command) => command,

@@ -13,7 +13,7 @@ const EARLY: u64 = 17;
 /// does not match the pattern of a client that repeats the same commands.
 const TIMED: u64 = 61;
 
-/// Most kinds of errors that are counted.
+/// Maximum number of kinds of errors that are counted.
 const ERRORS: usize = 128;
 
 /// The settings `latency-tracking` and `latency-tracking-info-percentiles`.

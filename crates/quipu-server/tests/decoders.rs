@@ -12,7 +12,7 @@ use quipu_server::decoders::{Source, examples, feed};
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// Most bytes that may be held at once: per byte of input, and in addition for a store with its index.
+/// Maximum number of bytes that may be held at once: per byte of input, and in addition for a store with its index.
 const PER_BYTE: usize = 1024;
 const ON_TOP: usize = 512 * 1024;
 
@@ -53,11 +53,11 @@ fn no_bytes_make_the_server_panic_or_take_much_memory() {
     let mut rng = fastrand::Rng::with_seed(1);
     for (name, source) in Source::ALL {
         let inputs = [corpus::inputs(name), examples(source)].concat();
-        let mut most = inputs.iter().map(|input| replay(source, input)).max();
+        let mut max = inputs.iter().map(|input| replay(source, input)).max();
         for _ in 0..500 {
             let input = damage(rng.choice(&inputs).expect("not empty"), &mut rng);
-            most = most.max(Some(replay(source, &input)));
+            max = max.max(Some(replay(source, &input)));
         }
-        println!("{name}: {} honest inputs, at most {most:?} bytes held", inputs.len());
+        println!("{name}: {} honest inputs, at most {max:?} bytes held", inputs.len());
     }
 }

@@ -7,7 +7,7 @@ use quipu_store::lean;
 
 use crate::Site;
 use crate::message::Message;
-use crate::peer::{AWAY, CLOCKS_MOST, Peer};
+use crate::peer::{AWAY, MAX_CLOCK_SKEW, Peer};
 use crate::shared_log::HEARTBEATS;
 use crate::site::Effect;
 
@@ -76,7 +76,7 @@ impl Site {
             }
         }
         // The clocks of the absent members are not known.
-        Some((since.saturating_add(CLOCKS_MOST), until.saturating_sub(CLOCKS_MOST)))
+        Some((since.saturating_add(MAX_CLOCK_SKEW), until.saturating_sub(MAX_CLOCK_SKEW)))
             .filter(|(since, until)| since < until)
     }
 }

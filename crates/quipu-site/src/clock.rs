@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Site;
 use crate::message::Message;
-use crate::peer::CLOCKS_MOST;
+use crate::peer::MAX_CLOCK_SKEW;
 use crate::site::{Effect, Now};
 use rule::{MAX_SKEW, Rule, Span, Trust, Voter, offset};
 
@@ -32,7 +32,7 @@ const LINK_TIMEOUT: u64 = 2000;
 const READING_TIMEOUT: u64 = 15_000;
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
-/// Most changes of the clock's state that wait for the operator's log.
+/// Maximum number of changes of the clock's state that wait for the operator's log.
 const MAX_EVENTS: usize = 8;
 
 /// The clocks of a site, for another one. Times are in milliseconds.
@@ -133,7 +133,7 @@ impl Site {
         let Some(rule) = &mut self.clock.rule else { return now };
         let (steady, before) = (rule.steady, rule.offset());
         let has_moved = rule.read(now);
-        if now.steady.saturating_sub(steady) > CLOCKS_MOST && rule.members > 0 {
+        if now.steady.saturating_sub(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
             rule.peers.clear();
             self.clock.links.clear();
             let wall = self.clock.unverified.map_or_else(|| time(before, steady), |since| since.wall);
@@ -228,7 +228,7 @@ impl Site {
         rule.peers.insert(name, voter);
         // Later messages about absent members would seem outdated if the site's time has gone back.
         if let Some(peer) =
-            self.peers.get_mut(&name).filter(|peer| peer.away.0 > time.saturating_add(CLOCKS_MOST))
+            self.peers.get_mut(&name).filter(|peer| peer.away.0 > time.saturating_add(MAX_CLOCK_SKEW))
         {
             peer.away = (0, BTreeMap::new());
         }
@@ -249,11 +249,12 @@ impl Site {
         let (written, is_new) = (self.store.latest_write(), self.is_loading() && !self.only_reads());
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
-            _ if is_new || written > now.wall.saturating_add(CLOCKS_MOST) => Trust::Doubtful,
+            _ if is_new || written > now.wall.saturating_add(MAX_CLOCK_SKEW) => Trust::Doubtful,
             _ => Trust::Unconfirmed,
         };
         // After a quick restart, the log shows that the clock has not jumped.
-        let is_verified = trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= CLOCKS_MOST;
+        let is_verified =
+            trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= MAX_CLOCK_SKEW;
         self.clock.unverified = Some(now).filter(|_| !is_verified);
         self.clock.rule = Some(Rule::new(now, trust, members));
     }
@@ -269,7 +270,7 @@ impl Site {
         let error = rule.kept.map(|kept| saturated(rule.host - kept));
         self.clock.note(error);
         if !self.is_clock_unverified() {
-            if self.store.now() > now.saturating_add(CLOCKS_MOST) {
+            if self.store.now() > now.saturating_add(MAX_CLOCK_SKEW) {
                 self.store.set_time_back(now);
                 // The latest snapshot can have the wrong time, and a start would begin with it.
                 if !self.is_loading() {

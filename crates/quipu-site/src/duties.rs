@@ -16,8 +16,8 @@ use crate::site::{Effect, Now};
 /// otherwise connect to each other at the same moment again and again.
 const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
 
-/// Most expired keys that are removed at a time. They are hidden already, so nobody sees the difference.
-const EXPIRED_MOST: usize = 250;
+/// Maximum expired keys that are removed at a time. They are hidden already, so nobody sees the difference.
+const MAX_EXPIRED: usize = 250;
 
 impl Site {
     pub(crate) fn tick(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
@@ -150,14 +150,14 @@ impl Site {
         let others = self.others();
         let hidden = others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.time)).min();
         let known_by_all = self.known_by_all(&others);
-        let mut most = self.store.expire(0, hidden.unwrap_or(now.wall), &known_by_all, EXPIRED_MOST);
+        let mut max = self.store.expire(0, hidden.unwrap_or(now.wall), &known_by_all, MAX_EXPIRED);
         if let Some((since, until)) = self.absence() {
             let is_linked = |name: &NodeName| self.peers.get(name).is_some_and(Peer::is_linked);
             let present: Vec<NodeName> = others.into_iter().filter(is_linked).collect();
             let known_by_all = self.known_by_all(&present);
-            most = most.max(self.store.expire(since, until, &known_by_all, EXPIRED_MOST));
+            max = max.max(self.store.expire(since, until, &known_by_all, MAX_EXPIRED));
         }
-        most == EXPIRED_MOST
+        max == MAX_EXPIRED
     }
 
     /// Returns the changes that this site and all others have.

@@ -9,7 +9,7 @@ use quipu_store::Command;
 
 use crate::Site;
 use crate::log::Log;
-use crate::peer::CLOCKS_MOST;
+use crate::peer::MAX_CLOCK_SKEW;
 use crate::site::Now;
 use crate::tasks::Task;
 pub use readiness::HomeState;
@@ -130,8 +130,8 @@ impl Site {
         let me = self.name();
         while let Some((prefix, time)) = self.store.handed_over() {
             // The time since a hand-over from before this start says nothing about the clocks.
-            let is_recent = self.started.is_some_and(|started| time + CLOCKS_MOST >= started);
-            let lag = if is_recent { now.wall.saturating_sub(time).min(CLOCKS_MOST) } else { 0 };
+            let is_recent = self.started.is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
+            let lag = if is_recent { now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW) } else { 0 };
             self.store.set_lag(lag.max(self.store.lag()));
             self.readiness.follows = true;
             self.store.set_home(&prefix, me.as_str(), false);

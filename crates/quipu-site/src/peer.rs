@@ -23,7 +23,7 @@ pub use backlog::Backlog;
 const GAP: u64 = 2000;
 
 /// Largest difference between the clocks of two sites that both use, in milliseconds.
-pub(crate) const CLOCKS_MOST: u64 = 10_000;
+pub(crate) const MAX_CLOCK_SKEW: u64 = 10_000;
 
 /// The first format whose releases know [`Message::Away`].
 pub(crate) const AWAY: u8 = 5;
@@ -381,7 +381,7 @@ impl Site {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 self.hear_time(name, time, sent, arrived);
                 // A site takes back a time that is further ahead.
-                let time = time.min(now.wall.saturating_add(CLOCKS_MOST));
+                let time = time.min(now.wall.saturating_add(MAX_CLOCK_SKEW));
                 self.hear(name, &Report { incarnation, version, time, sent, arrived }, now, out);
                 // Clients may wait for this. If the log lacks something, the next frames to send show it.
                 if let Some(peer) = self.peers.get_mut(&name)

@@ -28,7 +28,7 @@ const BYTES_PER_MS: u64 = 10_000;
 /// Number of bytes in flight to a peer at which sending pauses.
 const WINDOW: usize = 4 << 20;
 
-/// Most frames that one call reads, so that the caller can do other work.
+/// Maximum number of frames that one call reads, so that the caller can do other work.
 const STEPS: usize = 1000;
 
 /// The frames that one peer has, and those that were sent to it.

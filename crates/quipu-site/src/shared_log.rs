@@ -53,8 +53,8 @@ pub const READERS: &str = "";
 /// Approximate size of the frames in one message, in bytes.
 const BATCH: usize = 256 << 10;
 
-/// Most bytes of a message. A larger frame travels in parts.
-const MOST: usize = 768 << 10;
+/// Maximum number of bytes of a message. A larger frame travels in parts.
+const MAX_MESSAGE: usize = 768 << 10;
 
 /// Bounds of the time before the next session, in milliseconds.
 const AGAIN: std::ops::Range<u64> = 100..500;

@@ -75,9 +75,9 @@ pub struct Settings {
     pub peers: Vec<String>,
     /// The number of the cluster that the site founds if its directory is empty. Without one it joins the cluster of `peers`.
     pub cluster: Option<std::num::NonZeroU64>,
-    /// Least growth of the log after which a snapshot of the content is saved.
+    /// Minimum growth of the log after which a snapshot of the content is saved.
     pub snapshot_after: u64,
-    /// Least time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
+    /// Minimum time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
     pub snapshot_every: u64,
     /// Approximate size of the chunks in which a snapshot is saved, in bytes.
     pub chunk: usize,

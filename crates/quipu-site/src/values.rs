@@ -18,8 +18,8 @@ const AUTHOR_ONLY: u64 = 5000;
 /// know only by its patches; its client has no answer then.
 const LOST: u64 = 30_000;
 
-/// Most keys that a site asks for at a time. The answers can be long.
-const MOST: usize = 100;
+/// Maximum number of keys that a site asks for at a time. The answers can be long.
+const MAX_KEYS: usize = 100;
 
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
@@ -61,7 +61,7 @@ impl Site {
                 }
                 Some(_) => {}
             }
-            if asks == MOST || asked.next > now.steady {
+            if asks == MAX_KEYS || asked.next > now.steady {
                 continue;
             }
             asks += 1;

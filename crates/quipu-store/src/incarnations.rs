@@ -18,10 +18,10 @@ pub(crate) use merge::{Known, Sides};
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
 
-/// Most changes of an incarnation that a power cut can lose without a later change getting an earlier [position](Incarnations::position).
+/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an earlier [position](Incarnations::position).
 const LOST: u64 = 1 << 24;
 
-/// Least time between two computations of what all members have seen, in milliseconds.
+/// Minimum time between two computations of what all members have seen, in milliseconds.
 const SETTLE_EVERY: u64 = 1000;
 
 /// The time within which a forgotten site can return and still remove what it had seen, in milliseconds.

@@ -6,10 +6,10 @@
 
 use hashbrown::HashTable;
 
-/// Most cells in a shard: as many as 1024 buckets hold.
+/// Maximum number of cells in a shard: as many as 1024 buckets hold.
 const FULL: usize = 896;
 
-/// Most bits of a hash that select a shard. Beyond that, shards grow.
+/// Maximum number of bits of a hash that select a shard. Beyond that, shards grow.
 const DEEPEST: u32 = 24;
 
 /// Cells by hash.

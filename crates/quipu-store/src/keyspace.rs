@@ -27,8 +27,8 @@ pub(crate) use moves::Moves;
 pub(crate) use uses::Measure;
 use uses::Uses;
 
-/// Most expired keys that are counted at a time.
-const COUNTED_MOST: usize = 1000;
+/// Maximum expired keys that are counted at a time.
+const MAX_COUNTED: usize = 1000;
 
 /// The number of keys at one place.
 #[derive(Clone, Copy, Default)]
@@ -129,15 +129,15 @@ impl Keyspace {
             self.counted = (now, u32::MAX);
         }
         self.now = now;
-        self.count_hidden(COUNTED_MOST);
+        self.count_hidden(MAX_COUNTED);
     }
 
-    /// Counts at most `most` further keys whose expiry has passed.
-    pub(crate) fn count_hidden(&mut self, most: usize) {
+    /// Counts at most `max` further keys whose expiry has passed.
+    pub(crate) fn count_hidden(&mut self, max: usize) {
         let (mut last, end) = (self.counted, (self.now, u32::MAX));
         let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
         let (mut counts, mut expired) = (self.counts, 0);
-        for next in due.by_ref().take(most) {
+        for next in due.by_ref().take(max) {
             if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
                 counts[usize::from(place_of(name))].hidden += 1;
                 expired += 1;

@@ -2,7 +2,7 @@
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
-/// Least number of cells of content that is freed later.
+/// Minimum number of cells of content that is freed later.
 pub(crate) const LARGE: usize = 1000;
 
 /// Large removed content. Dropping it frees the memory, which can take seconds.

@@ -20,7 +20,7 @@ const WIDE: u8 = 5;
 /// Longest text that is parsed as a number, as in Redis.
 const LONGEST: usize = 5119;
 
-/// Most bits before the decimal point, as in Redis. The largest number is about 1.2 · 10^4932.
+/// Maximum number of bits before the decimal point, as in Redis. The largest number is about 1.2 · 10^4932.
 const BITS: u64 = 16_384;
 
 /// Range of positions of the first digit that is not 0, relative to the decimal point. Redis refuses numbers outside.
@@ -467,10 +467,10 @@ mod tests {
 
     #[test]
     fn format_4_has_the_numbers_that_it_had() {
-        let most = Number::of(i128::MAX);
-        assert_eq!(postcard::to_allocvec(&most).unwrap()[0], 1);
-        assert!(most.fits(4) && !most.plus(&most).fits(4) && most.plus(&most).fits(5));
-        assert_eq!(most.plus(&most).fitted(4), most);
+        let max = Number::of(i128::MAX);
+        assert_eq!(postcard::to_allocvec(&max).unwrap()[0], 1);
+        assert!(max.fits(4) && !max.plus(&max).fits(4) && max.plus(&max).fits(5));
+        assert_eq!(max.plus(&max).fitted(4), max);
         assert_eq!(postcard::to_allocvec(&Number::from(3)).unwrap(), [0, 6]);
     }
 

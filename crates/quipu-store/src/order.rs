@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-/// Most entries of a node.
+/// Maximum number of entries of a node.
 const FULL: usize = 128;
 
 /// Cells that a leaf reserves when it grows.

@@ -30,16 +30,16 @@ use flags::Flags;
 use functions::Libraries;
 use replies::{Types, reply};
 
-/// Most steps of a script. They take a few seconds.
+/// Maximum number of steps of a script. They take a few seconds.
 const STEPS: u64 = 500_000_000;
 
 /// Steps between two looks at other clients. They take a few milliseconds.
 const SLICE: u64 = 1_000_000;
 
-/// Most steps of a script that runs without a pause. They take less than a second.
+/// Maximum number of steps of a script that runs without a pause. They take less than a second.
 const WITHOUT_PAUSE: u64 = 50 * SLICE;
 
-/// Most time of a script, and of one that runs without a pause. Only slow commands let a script reach these before its steps end.
+/// Maximum time of a script, and of one that runs without a pause. Only slow commands let a script reach these before its steps end.
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
 
@@ -51,7 +51,7 @@ const NO_ROOM: &str =
 
 const TOO_LONG: &str = "the script runs too long for a transaction, or for another site, and was stopped";
 
-/// Most bytes that a script may use.
+/// Maximum number of bytes that a script may use.
 const MEMORY: usize = 64 << 20;
 
 /// The SHA1 hash of a script, in hexadecimal digits.

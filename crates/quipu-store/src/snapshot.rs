@@ -51,7 +51,7 @@ struct Flushes<'a> {
 
 /// A part of the keys.
 #[derive(Serialize, Deserialize)]
-struct Piece<'a> {
+struct SnapshotChunk<'a> {
     /// The ids of the incarnations that changes in this chunk refer to by index.
     ids: Vec<ReplicaId>,
     /// True if the first key has further cells of the previous chunk's last one.
@@ -104,7 +104,7 @@ impl Store {
             (cell, part) = (cell + 1, 0);
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
-        let chunk = Piece { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
+        let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = postcard::to_allocvec(&chunk).expect("a piece has no part that cannot be encoded");
         let more = contents.iter().enumerate();
         let more: More<'_> = more
@@ -148,7 +148,7 @@ impl Store {
     /// [`FrameError`] if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
-        let (chunk, more) = postcard::take_from_bytes::<Piece<'_>>(chunk).map_err(|_| damaged)?;
+        let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
         let more: More<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
         if !self.incarnations.has_room_for(&chunk.ids) {

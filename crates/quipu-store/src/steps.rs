@@ -13,7 +13,7 @@
 /// Longest beginning that a key takes from the previous one, in bytes.
 const COMMON: usize = 64;
 
-/// Most steps in a [`Batch`].
+/// Maximum number of steps in a [`Batch`].
 const BATCH: usize = 32;
 
 /// Encodes steps.

@@ -18,7 +18,7 @@ pub(crate) const fn clock(at: u64) -> u64 {
     at & ((1 << CLOCK_BITS) - 1)
 }
 
-/// Most zeros that a patch can put before its bytes. Damaged frames must not take much more memory than they have bytes.
+/// Maximum number of zeros that a patch can put before its bytes. Damaged frames must not take much more memory than they have bytes.
 pub(crate) const GAP: usize = 1 << 20;
 
 /// A string that grows gets more memory than it needs: this part of its length.

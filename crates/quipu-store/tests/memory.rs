@@ -50,7 +50,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
     let list =
         "RPUSH KEY element-of-20-bytes1 element-of-20-bytes2 element-of-20-bytes3 element-of-20-bytes4";
     let element = "RPUSH KEY element-of-20-bytes1";
-    for (what, commands, most) in [
+    for (what, commands, max) in [
         ("a hash of 4 fields", &[hash][..], 171),
         ("the same, written twice", &[hash, hash], 171),
         ("a hash with a counter", &[counters], 100),
@@ -63,7 +63,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
     ] {
         let size = size_of_key(commands);
         println!("{what}: {size} bytes");
-        assert!(size <= most, "{what} takes {size} bytes instead of {most}");
+        assert!(size <= max, "{what} takes {size} bytes instead of {max}");
     }
 }
 

@@ -55,9 +55,9 @@ impl Log {
     }
 
     /// Writes the newest entries.
-    pub(crate) fn show(&self, most: usize, now: u64, out: &mut dyn Output) {
-        out.array(most.min(self.entries.len()));
-        for entry in self.entries.iter().take(most) {
+    pub(crate) fn show(&self, max: usize, now: u64, out: &mut dyn Output) {
+        out.array(max.min(self.entries.len()));
+        for entry in self.entries.iter().take(max) {
             out.map(7);
             out.bulk(b"count");
             out.integer(entry.count);

@@ -11,7 +11,7 @@ use crate::resp::{Writer, hex};
 use crate::server::Server;
 use crate::session::{After, Session};
 
-/// Most bits of a generated password.
+/// Maximum number of bits of a generated password.
 const BITS: i64 = 4096;
 
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
@@ -163,19 +163,19 @@ pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]
 
 /// `ACL LOG [count|RESET]`.
 pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let most = match arguments {
+    let max = match arguments {
         [] => Some(10),
         [arg] if super::is(arg, "reset") => {
             server.acl.log.clear();
             return session.out.status("OK");
         }
-        [most] => integer(most),
+        [max] => integer(max),
         _ => return wrong_number(session, "LOG"),
     };
-    match most {
-        Some(most) => {
-            let most = usize::try_from(most).unwrap_or(0);
-            server.acl.log.show(most, server.site.store.now(), &mut session.out);
+    match max {
+        Some(max) => {
+            let max = usize::try_from(max).unwrap_or(0);
+            server.acl.log.show(max, server.site.store.now(), &mut session.out);
         }
         None => session.out.error(super::NOT_INTEGER),
     }

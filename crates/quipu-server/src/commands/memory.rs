@@ -12,7 +12,7 @@ use crate::session::Session;
 const KEY: usize = 46;
 const EXPIRY: usize = 20;
 
-/// Least memory about which `DOCTOR` says something.
+/// Minimum memory about which `DOCTOR` says something.
 const SMALL: u64 = 5 << 20;
 
 pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {

@@ -285,8 +285,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "tracking-table-max-keys",
-        |server| server.tracking.most.to_string(),
-        |server, value| number(value, 0).map(|number| server.tracking.most = number),
+        |server| server.tracking.max.to_string(),
+        |server, value| number(value, 0).map(|number| server.tracking.max = number),
     ),
 ];
 

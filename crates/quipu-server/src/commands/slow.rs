@@ -10,7 +10,7 @@ use crate::monitor::secrets_from;
 use crate::server::{Client, Server};
 use crate::session::Session;
 
-/// Most arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
+/// Maximum number of arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
 const MAX_ARGS: usize = 32;
 const BYTES: usize = 128;
 

@@ -31,7 +31,7 @@ use crate::buffers::Buffer;
 use crate::channels::Message;
 use crate::tracking::{Mode, Scope};
 
-/// Most bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
+/// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
 const WAITING: usize = 8 << 20;
 
 /// Bytes that a waiting name takes beside its length.
@@ -40,7 +40,7 @@ const NAME: usize = 64;
 /// Time after which a sign of incarnation follows the last event. Many proxies close a silent connection after a minute.
 const SILENCE: Duration = Duration::from_secs(15);
 
-/// Most entries of a large value that an event shows.
+/// Maximum number of entries of a large value that an event shows.
 const SHOWN: &[u8] = b"1000";
 const LAST_SHOWN: &[u8] = b"999";
 

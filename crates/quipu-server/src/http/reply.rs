@@ -4,7 +4,7 @@ use serde::ser::{Serialize, Serializer};
 
 use super::value::{Number, Object, Score, Text};
 
-/// Most lists inside each other. JSON libraries have similar limits.
+/// Maximum number of lists inside each other. JSON libraries have similar limits.
 const DEPTH: usize = 100;
 
 /// A reply in the form of RESP3.

@@ -25,7 +25,7 @@ const BATCH: usize = 256 << 10;
 /// Interval at which a link looks whether the log can be written again.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Most bytes that are received at a time.
+/// Maximum number of bytes that are received at a time.
 const READ: usize = 64 << 10;
 
 /// The bytes that are being written.

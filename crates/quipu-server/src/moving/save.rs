@@ -23,7 +23,7 @@ pub(crate) const NAME: &str = "dump.rdb";
 /// Size of the chunks in which the content is written; clients are served between them.
 const CHUNK: usize = 128 << 10;
 
-/// Most chunks that wait for the disk.
+/// Maximum number of chunks that wait for the disk.
 const WAITING: usize = 8;
 
 /// Bytes after which the file is synced. One long sync at its end would hold up those of the log.

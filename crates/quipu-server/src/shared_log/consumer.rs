@@ -20,8 +20,8 @@ use super::traffic::Traffic;
 const MAX_BYTES: usize = 2 << 20;
 const MAX_MESSAGES: usize = 16_384;
 
-/// Most messages that are passed on at a time.
-const MOST: usize = 256;
+/// Maximum number of messages that are passed on at a time.
+const MAX_BATCH: usize = 256;
 
 /// The duration of a pull request, and the interval at which NATS confirms an idle one.
 const EXPIRES: Duration = Duration::from_secs(20);
@@ -75,7 +75,11 @@ impl Consumer {
             while let Some(message) = next {
                 posted.extend(self.take(message)?);
                 // Messages that have arrived already are passed on together.
-                next = if posted.len() < MOST { self.messages.next().now_or_never().flatten() } else { None };
+                next = if posted.len() < MAX_BATCH {
+                    self.messages.next().now_or_never().flatten()
+                } else {
+                    None
+                };
             }
         }
         Ok(posted)

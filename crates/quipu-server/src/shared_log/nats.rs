@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval of the pings that close the socket of a session which has ended with unsent bytes.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Most messages that wait to be written to the socket. Their senders also limit the bytes.
+/// Maximum number of messages that wait to be written to the socket. Their senders also limit the bytes.
 const MAX_UNSENT: usize = 256;
 
 /// Longest message with its headers, in bytes.
@@ -203,10 +203,10 @@ async fn open(
         options = options.user_and_password(plain(user), plain(password));
     }
     let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
-    let most = client.max_payload();
-    if most < LONGEST_MESSAGE {
+    let max = client.max_payload();
+    if max < LONGEST_MESSAGE {
         return Err(Error::new(format!(
-            "NATS accepts only messages of {most} bytes: set max_payload to 1MB in its configuration"
+            "NATS accepts only messages of {max} bytes: set max_payload to 1MB in its configuration"
         )));
     }
     Ok(client)

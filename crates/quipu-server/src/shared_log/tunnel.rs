@@ -27,10 +27,10 @@ use crate::transfer::patiently;
 /// Longest time for the last arguments of a site that stops.
 pub(super) const HURRY: Duration = Duration::from_millis(500);
 
-/// Most bytes of one message.
-const MOST: usize = 64 << 10;
+/// Maximum number of bytes of one message.
+const MAX_MESSAGE: usize = 64 << 10;
 
-/// Most received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
+/// Maximum received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
 const CANNOT_LINK: &str = "cannot accept links";
@@ -127,7 +127,7 @@ fn begin(
     [here, there]: [Subject; 2],
 ) -> (DuplexStream, DuplexStream) {
     session.links.borrow_mut().push(there.clone());
-    let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MOST));
+    let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MAX_MESSAGE));
     spawn(async move {
         let client = session.engine.client.clone();
         tokio::select! {
@@ -143,7 +143,7 @@ fn begin(
 }
 
 async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Subject; 2]) -> io::Result<()> {
-    let mut buffer = vec![0; MOST];
+    let mut buffer = vec![0; MAX_MESSAGE];
     for number in 0_u32.. {
         let length = reader.read(&mut buffer).await?;
         if length == 0 {

@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
 
-use crate::peer::CLOCKS_MOST;
+use crate::peer::MAX_CLOCK_SKEW;
 use crate::site::Now;
 
 /// Largest difference between two clocks that agree, in milliseconds.
-pub(super) const MAX_SKEW: i128 = CLOCKS_MOST as i128;
+pub(super) const MAX_SKEW: i128 = MAX_CLOCK_SKEW as i128;
 
 /// Largest difference between the time of a site that ignores its host clock and the time that it follows, in milliseconds.
 const MAX_DRIFT: i128 = 1000;

@@ -5,7 +5,7 @@ use std::io;
 use super::listing::{Listing, file_name};
 use super::{File, Files, PART, identity, read_from, read_name, replace, write_name};
 
-/// Most attempts. Each failed one means that the site has replaced a file by a newer one.
+/// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
 
 /// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The snapshot opens with the content of a moment

@@ -43,7 +43,7 @@ pub trait Files: Clone {
     /// An open file.
     type File: File;
 
-    /// Least number of bytes that the disk writes as a whole.
+    /// Minimum number of bytes that the disk writes as a whole.
     const SECTOR: usize = 512;
 
     /// Size in bytes after which a new file of the log begins.
@@ -106,7 +106,7 @@ fn read_from(file: &impl File, mut at: u64) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Least number of bytes that are read at a time.
+/// Minimum number of bytes that are read at a time.
 const PART: usize = 64 << 10;
 
 /// Writes a small file. A power cut leaves the old content or the new one.

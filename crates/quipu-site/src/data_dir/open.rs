@@ -95,8 +95,8 @@ impl Found {
                 .and_then(|file| read_from(&file, 0))
                 .map_err(|error| OpenError::File(name.clone(), error))?;
             // What follows in this file was lost or written again.
-            let most = next.map_or(bytes.len(), |next| bytes.len().min(distance(base, next)));
-            let (frames, good) = records(&bytes[..most]);
+            let max = next.map_or(bytes.len(), |next| bytes.len().min(distance(base, next)));
+            let (frames, good) = records(&bytes[..max]);
             let end = base + good as u64;
             if end < next.unwrap_or(least) || next.is_none() && is_damaged(files, &bytes, good) {
                 return Err(OpenError::Damaged(name, good as u64));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use super::{BATCH, MOST, Posted};
+use super::{BATCH, MAX_MESSAGE, Posted};
 
 /// The flags of a message: it is the first part of its content, the last one, or both.
 const FIRST: u8 = 1;
@@ -64,7 +64,7 @@ impl Outgoing {
     pub(super) fn acknowledge(&mut self, now: u64) {
         let (size, time) = (std::mem::take(&mut self.in_flight), now.saturating_sub(self.latest));
         if time < FAST && size >= self.batch() {
-            self.limit = MOST.min(2 * self.limit);
+            self.limit = MAX_MESSAGE.min(2 * self.limit);
         } else if time > 2 * FAST && size > MIN_PART {
             self.limit = MIN_PART.max(size / 2);
         }

@@ -109,7 +109,7 @@ fn run(seed: u64) -> Result<usize, String> {
     let (mut counts, mut incarnation) = (Counts::default(), 1);
     let mut process = Process::start(&disk, incarnation)?;
     // The highest counts that were confirmed: a kill must keep the first, and a power cut the second.
-    let (mut written, mut synced, mut most) = (0, 0, 0);
+    let (mut written, mut synced, mut max) = (0, 0, 0);
     let mut position = 0;
     for _ in 0..rng.usize(20..200) {
         match rng.u8(..100) {
@@ -135,12 +135,12 @@ fn run(seed: u64) -> Result<usize, String> {
                 }
                 let made = count(&mut process.store);
                 // Until a process has begun its file, a power cut can bring back what the previous one wrote.
-                most = if process.has_file { made } else { made.max(most) };
+                max = if process.has_file { made } else { made.max(max) };
                 incarnation += 1;
                 process = Process::start(&disk, incarnation)?;
                 let (found, least) = (count(&mut process.store), if has_power { written } else { synced });
-                if !(least..=most).contains(&found) {
-                    return Err(format!("{found} are there, {least} were confirmed, and {most} made"));
+                if !(least..=max).contains(&found) {
+                    return Err(format!("{found} are there, {least} were confirmed, and {max} made"));
                 }
                 counts.0.retain(|(_, count)| *count <= found);
                 (written, synced) = (found.min(written), found.min(synced));

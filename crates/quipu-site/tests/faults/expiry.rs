@@ -11,7 +11,7 @@ use crate::classes::Event;
 use crate::history::{Change, Operation, saw};
 use crate::world::World;
 
-/// Most bits of a counter.
+/// Maximum number of bits of a counter.
 const BITS: usize = 38;
 
 /// Largest difference between two clocks in the class of expiry, and the interval to which times are rounded, in milliseconds.

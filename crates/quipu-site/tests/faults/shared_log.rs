@@ -7,8 +7,8 @@ use crate::classes::Event;
 use crate::disk::Directory;
 use crate::world::{Place, World};
 
-/// Most messages that one answer has.
-const MOST: usize = 3;
+/// Maximum number of messages that one answer has.
+const MAX_BATCH: usize = 3;
 
 /// The content of the engine.
 #[derive(Clone, Default)]
@@ -106,7 +106,7 @@ impl SharedLog {
         match ask {
             Ask::Begin => Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site)),
             Ask::Append(after, message) => engine.append(site, after, message),
-            Ask::Read(after) => Answer::Read(engine.after(after).iter().take(MOST).cloned().collect()),
+            Ask::Read(after) => Answer::Read(engine.after(after).iter().take(MAX_BATCH).cloned().collect()),
             Ask::Load | Ask::LoadMore => {
                 if ask == Ask::Load {
                     (session.loading, session.part) = (engine.snapshot.clone(), 0);

@@ -16,7 +16,7 @@ type Result<T = ()> = std::result::Result<T, Failure>;
 /// Number of bytes that `BITPOS` reads at a time.
 const SEARCHED: usize = 4096;
 
-/// Most bytes between two numbers of `BITFIELD` that are read and written as one part.
+/// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
 
 /// Parses the position of a bit.
@@ -268,11 +268,11 @@ impl Field {
             Action::Set(value) => value.cast_unsigned().into(),
             Action::Add(by) => old + i128::from(by),
         };
-        let (least, most) = self.fitting();
+        let (least, max) = self.fitting();
         let new = match self.overflow {
-            _ if (least..=most).contains(&wanted) => wanted,
+            _ if (least..=max).contains(&wanted) => wanted,
             Overflow::Wrap => wanted,
-            Overflow::Saturate => wanted.clamp(least, most),
+            Overflow::Saturate => wanted.clamp(least, max),
             Overflow::Fail => return None,
         };
         self.write(part, from, new);

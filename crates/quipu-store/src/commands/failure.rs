@@ -7,7 +7,7 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure(Cow<'static, str>);
 
-/// Most bytes of an unknown name, and of the arguments after it, that an error repeats.
+/// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
 const REPEATED: usize = 128;
 
 impl Failure {

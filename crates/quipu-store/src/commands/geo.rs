@@ -281,8 +281,8 @@ impl<'a, 'b> Search<'a, 'b> {
             let place = Place::of_score(score);
             Some(Found { member, score, place, distance: shape.distance(centre, place)? })
         });
-        let most = self.count.unwrap_or(usize::MAX);
-        let mut found: Vec<_> = found.take(if self.is_any { most } else { usize::MAX }).collect();
+        let max = self.count.unwrap_or(usize::MAX);
+        let mut found: Vec<_> = found.take(if self.is_any { max } else { usize::MAX }).collect();
         // A number of members means the closest ones.
         let order = self.order.or((self.count.is_some() && !self.is_any).then_some(false));
         if let Some(is_descending) = order {
@@ -291,7 +291,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 if is_descending { order.reverse() } else { order }
             });
         }
-        found.truncate(most);
+        found.truncate(max);
         found
     }
 

@@ -72,7 +72,7 @@ pub(super) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-/// Most hidden entries, such as expired keys, that one call of `SCAN` skips.
+/// Maximum hidden entries, such as expired keys, that one call of `SCAN` skips.
 const EMPTY: usize = 10_000;
 
 /// The commands that scan.

@@ -191,9 +191,9 @@ pub(super) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 /// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
 pub(super) fn lrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, count, value) = (arguments[0], integer(arguments[1])?, arguments[2]);
-    let most = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
+    let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
     let mut found: Vec<_> = store.elements(key)?.map_or_else(Vec::new, |list| {
-        let found = list.search(value, count < 0, usize::MAX).take(most);
+        let found = list.search(value, count < 0, usize::MAX).take(max);
         found.map(|(index, element)| (index, element.position())).collect()
     });
     integer_of(found.len(), out);
@@ -299,7 +299,7 @@ pub(super) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 
 /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
 pub(super) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (mut rank, mut count, mut most) = (1, None, 0);
+    let (mut rank, mut count, mut max) = (1, None, 0);
     let mut options = &arguments[2..];
     while let [option, number, rest @ ..] = options {
         match () {
@@ -317,7 +317,7 @@ pub(super) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
                 count = Some(index_of(number));
             }
             () if is(option, "maxlen") => {
-                most = index_of(positive(number).map_err(|_| Failure::new("ERR MAXLEN can't be negative"))?);
+                max = index_of(positive(number).map_err(|_| Failure::new("ERR MAXLEN can't be negative"))?);
             }
             () => return Err(Failure::SYNTAX),
         }
@@ -328,7 +328,7 @@ pub(super) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     }
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.elements(arguments[0])?.map_or_else(Vec::new, |list| {
-        let found = list.search(arguments[1], rank < 0, unlimited(most)).map(|(index, _)| index);
+        let found = list.search(arguments[1], rank < 0, unlimited(max)).map(|(index, _)| index);
         found.skip(skipped).take(count.map_or(1, unlimited)).collect()
     });
     match (count, found.first()) {

@@ -94,7 +94,7 @@ const ONE: (i32, i32, i32) = (1, 1, 1);
 const TWO: (i32, i32, i32) = (1, 2, 1);
 const ALL: (i32, i32, i32) = (1, -1, 1);
 /// All arguments except the last.
-const MOST: (i32, i32, i32) = (1, -2, 1);
+const ALL_BUT_LAST: (i32, i32, i32) = (1, -2, 1);
 const NO_KEYS: (i32, i32, i32) = (0, 0, 0);
 
 const fn read(name: &'static str, arity: i32, keys: (i32, i32, i32), run: Run) -> Command {
@@ -149,24 +149,24 @@ pub static COMMANDS: &[Command] = &[
     read("bitpos", -3, ONE, bits::bitpos),
     write("blmove", 6, TWO, blocking::blmove).event('l', "lpush").home().pauses(),
     write("blmpop", -5, NO_KEYS, blocking::blmpop).frees().event('l', "lpop").home().pauses(),
-    write("blpop", -3, MOST, |store, args, out| blocking::pop(store, args, true, out))
+    write("blpop", -3, ALL_BUT_LAST, |store, args, out| blocking::pop(store, args, true, out))
         .frees()
         .event('l', "lpop")
         .home()
         .pauses(),
-    write("brpop", -3, MOST, |store, args, out| blocking::pop(store, args, false, out))
+    write("brpop", -3, ALL_BUT_LAST, |store, args, out| blocking::pop(store, args, false, out))
         .frees()
         .event('l', "rpop")
         .home()
         .pauses(),
     write("brpoplpush", 4, TWO, blocking::brpoplpush).event('l', "lpush").home().pauses(),
     write("bzmpop", -5, NO_KEYS, blocking::bzmpop).frees().event('z', "zpopmin").home().pauses(),
-    write("bzpopmax", -3, MOST, |store, args, out| blocking::zpop(store, args, true, out))
+    write("bzpopmax", -3, ALL_BUT_LAST, |store, args, out| blocking::zpop(store, args, true, out))
         .frees()
         .event('z', "zpopmax")
         .home()
         .pauses(),
-    write("bzpopmin", -3, MOST, |store, args, out| blocking::zpop(store, args, false, out))
+    write("bzpopmin", -3, ALL_BUT_LAST, |store, args, out| blocking::zpop(store, args, false, out))
         .frees()
         .event('z', "zpopmin")
         .home()

@@ -39,8 +39,8 @@ impl Command {
         let keys = usize::try_from(first - 1).unwrap_or(end)..end;
         let counted = self.count_at().map_or(0..0, |at| {
             let count = arguments.get(at).and_then(|count| integer(count).ok()).unwrap_or(0);
-            let most = arguments.len().saturating_sub(at + 1);
-            at + 1..at + 1 + usize::try_from(count).unwrap_or(0).min(most)
+            let max = arguments.len().saturating_sub(at + 1);
+            at + 1..at + 1 + usize::try_from(count).unwrap_or(0).min(max)
         });
         keys.step_by(usize::try_from(step).unwrap_or(1).max(1))
             .chain(counted)

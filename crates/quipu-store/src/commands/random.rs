@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Arguments, Failure, integer, is};
 use crate::Output;
 
-/// Most random entries with repetitions that a client may request.
+/// Maximum random entries with repetitions that a client may request.
 const REPETITIONS: i64 = 10_000_000;
 
 /// Returns at most `count` distinct random indexes below `len`.

@@ -158,11 +158,11 @@ impl<'a> Query<'a> {
         // A negative offset skips everything, and a negative count means no limit.
         let skipped =
             if matches!(self.ends, Ends::Ranks(..)) { 0 } else { count(self.limit.0) }.min(end - start);
-        let most = count(self.limit.1).min(end - start - skipped);
+        let max = count(self.limit.1).min(end - start - skipped);
         if self.is_reversed {
-            set.range(end - skipped - most..end - skipped).rev().collect()
+            set.range(end - skipped - max..end - skipped).rev().collect()
         } else {
-            set.range(start + skipped..start + skipped + most).collect()
+            set.range(start + skipped..start + skipped + max).collect()
         }
     }
 }

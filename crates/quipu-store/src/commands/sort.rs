@@ -14,7 +14,7 @@ use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
 
-/// Most bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
+/// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
 const MAX_COPIED: usize = LONGEST;
 
 const TOO_LARGE: Failure =

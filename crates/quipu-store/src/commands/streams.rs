@@ -13,7 +13,7 @@ use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
 
-/// Most nodes that `~` removes at a time, unless `LIMIT` says otherwise.
+/// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
 const NODES: usize = 100;
 
 const INVALID_ID: Failure = Failure::new("ERR Invalid stream ID specified as stream command argument");
@@ -64,7 +64,7 @@ struct Trim {
     /// True for `~`. Only whole [nodes](crate::types::STREAM_NODE) are removed then.
     is_about: bool,
     /// The value of `LIMIT`: most entries that are removed, or 0.
-    most: Option<usize>,
+    max: Option<usize>,
 }
 
 enum Limit {
@@ -83,7 +83,7 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn parse(mut args: Arguments<'a>, adds: bool) -> Result<Self> {
-        let (mut limit, mut is_about, mut most) = (None, false, None);
+        let (mut limit, mut is_about, mut max) = (None, false, None);
         let (mut only_known, mut is_late) = (false, false);
         while let [option, rest @ ..] = args {
             let name = if is(option, "maxlen") { "maxlen" } else { "minid" };
@@ -102,7 +102,7 @@ impl<'a> Options<'a> {
                 args = &rest[1..];
             } else if is(option, "limit") && !rest.is_empty() {
                 let number = usize::try_from(integer(rest[0])?);
-                most = Some(number.map_err(|_| Failure::new("ERR The LIMIT argument must be >= 0."))?);
+                max = Some(number.map_err(|_| Failure::new("ERR The LIMIT argument must be >= 0."))?);
                 args = &rest[1..];
             } else if adds && is(option, "nomkstream") {
                 (only_known, args) = (true, rest);
@@ -114,7 +114,7 @@ impl<'a> Options<'a> {
                 return Err(Failure::SYNTAX);
             }
         }
-        let problem = match (&limit, most) {
+        let problem = match (&limit, max) {
             (None, Some(1..)) => {
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
             }
@@ -127,7 +127,7 @@ impl<'a> Options<'a> {
         if !problem.is_empty() {
             return Err(Failure::new(problem));
         }
-        let trim = limit.map(|limit| Trim { limit, is_about, most });
+        let trim = limit.map(|limit| Trim { limit, is_about, max });
         Ok(Self { trim, only_known, is_late, rest: args })
     }
 }
@@ -136,13 +136,13 @@ impl<'a> Options<'a> {
 fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     let Some(stream) = store.stream(key)? else { return Ok(0) };
     let node = store.stream_node;
-    let most = match trim.most.unwrap_or(node.saturating_mul(NODES)) {
-        most @ 1.. if trim.is_about => most,
+    let max = match trim.max.unwrap_or(node.saturating_mul(NODES)) {
+        max @ 1.. if trim.is_about => max,
         _ => usize::MAX,
     };
     let mut surplus = match trim.limit {
-        Limit::Length(length) => stream.len().saturating_sub(length).min(most),
-        Limit::First(id) => stream.count_before(id, most),
+        Limit::Length(length) => stream.len().saturating_sub(length).min(max),
+        Limit::First(id) => stream.count_before(id, max),
     };
     if trim.is_about && surplus < stream.len() {
         // A part of the first node can be gone.
@@ -307,21 +307,21 @@ pub(super) fn xrange(
 ) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
     let (first, last) = (end(arguments[first], false)?, end(arguments[last], true)?);
-    let (mut most, mut options) = (None, &arguments[3..]);
+    let (mut max, mut options) = (None, &arguments[3..]);
     while let [option, number, rest @ ..] = options
         && is(option, "count")
     {
-        (most, options) = (Some(usize::try_from(integer(number)?).unwrap_or(0)), rest);
+        (max, options) = (Some(usize::try_from(integer(number)?).unwrap_or(0)), rest);
     }
     if !options.is_empty() {
         return Err(Failure::SYNTAX);
     }
     let stream = store.stream(arguments[0])?;
-    if most == Some(0) && stream.is_some() {
+    if max == Some(0) && stream.is_some() {
         out.null_array();
         return Ok(());
     }
-    let (count, stream) = (most.unwrap_or(usize::MAX), stream.into_iter());
+    let (count, stream) = (max.unwrap_or(usize::MAX), stream.into_iter());
     let entries: Vec<_> = if is_back {
         stream.flat_map(|stream| stream.range_back(first, last)).take(count).collect()
     } else {

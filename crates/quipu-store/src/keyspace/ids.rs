@@ -7,7 +7,7 @@ use crate::content::Content;
 use crate::incarnations::Dot;
 use crate::object::Object;
 
-/// Most counters that are examined at a time.
+/// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;
 
 /// The cells of the counters that know ids.

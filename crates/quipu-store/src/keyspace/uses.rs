@@ -17,7 +17,7 @@ const BEGIN: u32 = 600 * (1 << 20) + 1;
 /// Other sites hear of a key once in this time, however often it is read.
 const MINUTE: u64 = 60_000;
 
-/// Most keys that other sites hear of at a time. The rest is left out, because a key that is read often comes again.
+/// Maximum number of keys that other sites hear of at a time. The rest is left out, because a key that is read often comes again.
 const NEWS: usize = 1000;
 
 /// The count that a new key begins with, so that it is not removed before it can be used again. As in Redis.

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use super::Hash;
 use crate::commands::Failure;
 
-/// Most scripts that stay known without `SCRIPT LOAD`, as in Redis.
+/// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
 const EVALUATED: usize = 500;
 
-/// Most bytes of those scripts. The latest one stays even if it is larger.
+/// Maximum number of bytes of those scripts. The latest one stays even if it is larger.
 const MAX_EVALUATED_BYTES: usize = 16 << 20;
 
-/// Most bytes of the scripts from `SCRIPT LOAD`. Clients rely on these, so none is evicted.
+/// Maximum number of bytes of the scripts from `SCRIPT LOAD`. Clients rely on these, so none is evicted.
 const MAX_LOADED_BYTES: usize = 64 << 20;
 
 /// Approximate size of an entry, beside its text.

@@ -29,10 +29,10 @@ const FRACTION: usize = 1024;
 /// The time after which a script that calls commands pauses. Steps do not show how long a command takes.
 const MAX_SLICE: Duration = Duration::from_millis(20);
 
-/// Most memory that the commands of a script may add, as a multiple of the memory that it may use itself.
+/// Maximum memory that the commands of a script may add, as a multiple of the memory that it may use itself.
 const MAX_GROWTH: usize = 4;
 
-/// Most bytes of a message of `redis.log`, as in Redis, and of all messages that the host has not taken yet.
+/// Maximum number of bytes of a message of `redis.log`, as in Redis, and of all messages that the host has not taken yet.
 const MAX_MESSAGE: usize = 1024;
 const MAX_LOG_BYTES: usize = 1 << 20;
 
@@ -137,14 +137,14 @@ impl<'a> Context<'a> {
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
         let command = Command::find(args[0]);
         let publishes = command.is_none() && args[0].eq_ignore_ascii_case(b"publish");
-        let most = self
+        let max = self
             .caller
             .store()
             .scripts
             .max_memory
             .unwrap_or(usize::MAX)
             .clamp(memory, memory.saturating_mul(MAX_GROWTH));
-        if self.state.growth > most && (publishes || command.is_some_and(|command| command.writes)) {
+        if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
             return Err(Error::end("the script writes too much and was stopped"));
         }
         let Some(command) = command else {

@@ -10,10 +10,10 @@ use super::registry::Registry;
 use super::{Hash, MEMORY, library};
 use crate::commands::Failure;
 
-/// Most compiled programs. All are dropped when there are more.
+/// Maximum compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;
 
-/// Most bytes of compiled programs, with the same effect.
+/// Maximum number of bytes of compiled programs, with the same effect.
 const MAX_PROGRAM_BYTES: usize = 16 << 20;
 
 /// The names of scripts and libraries in errors, as in Redis.

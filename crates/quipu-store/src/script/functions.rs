@@ -22,7 +22,7 @@ const FIELD: &[u8] = b"\0function ";
 /// The first format whose releases know libraries.
 const FORMAT: u8 = 5;
 
-/// Most steps of a library until it has registered its functions.
+/// Maximum number of steps of a library until it has registered its functions.
 const STEPS: u64 = 50 * SLICE;
 
 pub(super) const NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";

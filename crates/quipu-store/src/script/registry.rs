@@ -8,7 +8,7 @@ use super::flags::bit_of;
 use super::functions::{Function, NAME, is_name};
 use super::library::{NOT_LOADING, plain};
 
-/// Most bytes of the names and descriptions of a library's functions.
+/// Maximum number of bytes of the names and descriptions of a library's functions.
 const MAX_BYTES: usize = 4 << 20;
 
 /// The functions of a library, and the global variables that it sees.

@@ -122,13 +122,13 @@ impl Store {
         self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
     }
 
-    /// Removes what has expired in at most `most` keys, and returns their number. All present members must have reached the
+    /// Removes what has expired in at most `max` keys, and returns their number. All present members must have reached the
     /// time `until`, and have all changes of `known_by_all` since then at the latest. So none can still prolong an expiry
     /// that is among these changes. Other keys stay.
     ///
     /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can prolong what they
     /// know, so older values and expiries stay as well.
-    pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, most: usize) -> usize {
+    pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
         let until = until.min(self.now);
         let is_new = since == 0 || self.examined.since != since;
         let mut places = if is_new { [(since, u32::MAX); 2] } else { self.examined.places };
@@ -137,7 +137,7 @@ impl Store {
         for (list, last) in places.iter_mut().enumerate() {
             let mut in_vain = 0;
             for (place, name, object) in self.keys.hiding(list, *last, until) {
-                if due.len() == most || in_vain == IN_VAIN.saturating_mul(most) {
+                if due.len() == max || in_vain == IN_VAIN.saturating_mul(max) {
                     break;
                 }
                 let mut passed = object.expiries.iter().filter(|expiry| expiry.until <= until);

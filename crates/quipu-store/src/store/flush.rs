@@ -20,15 +20,15 @@ use crate::lazy_free::LazyFree;
 use crate::lean;
 use crate::object::Object;
 
-/// Most bytes of frames that a store remembers.
-const MOST: usize = 1 << 20;
+/// Maximum number of bytes of frames that a store remembers.
+const MAX_KEPT: usize = 1 << 20;
 
 /// The latest frames that no flush has removed, in the order in which they were applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Recent {
     frames: VecDeque<Frame>,
     size: usize,
-    pub(super) most: usize,
+    pub(super) max: usize,
     /// For each incarnation, the number up to which flushes have removed its changes.
     removed: Vec<u64>,
     /// True if there is no other site that could flush.
@@ -37,7 +37,7 @@ pub(crate) struct Recent {
 
 impl Default for Recent {
     fn default() -> Self {
-        Self { frames: VecDeque::new(), size: 0, most: MOST, removed: Vec::new(), is_unused: false }
+        Self { frames: VecDeque::new(), size: 0, max: MAX_KEPT, removed: Vec::new(), is_unused: false }
     }
 }
 
@@ -57,12 +57,12 @@ impl Recent {
     pub(super) fn add(&mut self, frame: Frame) {
         self.size += frame.bytes.len();
         self.frames.push_back(frame);
-        self.limit(self.most);
+        self.limit(self.max);
     }
 
-    fn limit(&mut self, most: usize) {
-        self.most = most;
-        while self.size > self.most
+    fn limit(&mut self, max: usize) {
+        self.max = max;
+        while self.size > self.max
             && let Some(oldest) = self.frames.pop_front()
         {
             self.size -= oldest.bytes.len();
@@ -130,8 +130,8 @@ impl Store {
     }
 
     /// Limits the size of the frames that the store remembers, so that tests reach it.
-    pub fn limit_recent(&mut self, most: usize) {
-        self.recent.limit(most);
+    pub fn limit_recent(&mut self, max: usize) {
+        self.recent.limit(max);
     }
 
     /// Returns how often one change has removed everything. Keys then have other positions in a
@@ -196,11 +196,11 @@ impl Store {
     /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
     pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
         let mut known = Recent::restored(self.recent.removed.clone(), unseen);
-        known.most = usize::MAX;
+        known.max = usize::MAX;
         let before = std::mem::replace(&mut self.recent, known);
         let receipt = self.receive(frame);
         if receipt == Ok(Receipt::Applied) {
-            self.recent.limit(before.most);
+            self.recent.limit(before.max);
         } else {
             self.recent = before;
         }

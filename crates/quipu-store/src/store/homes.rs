@@ -17,7 +17,7 @@ use crate::databases::key_at;
 use crate::value::CLOCK_BITS;
 use fences::{Doubt, Fences, SERIES};
 
-/// Most moves that the order of claims can tell apart.
+/// Maximum number of moves that the order of claims can tell apart.
 const EPOCHS: u64 = (1 << 13) - 1;
 
 /// The name of the site in a change that removes the home of a prefix. No site can have it.

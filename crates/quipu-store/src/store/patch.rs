@@ -157,7 +157,7 @@ mod tests {
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         let long = vec![b'x'; 1 << 20];
         let (mut head, mut frames) = (Vec::new(), Vec::new());
-        for (format, most) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
+        for (format, max) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
             paris.write_format(format);
             let commands: [&[&[u8]]; 4] = [
                 &[b"SET", b"k", &long],
@@ -168,7 +168,7 @@ mod tests {
             for (index, args) in commands.into_iter().enumerate() {
                 paris.execute(args, &mut Replies::default());
                 let frame = paris.take_frames().next().unwrap().bytes;
-                assert!(index == 0 || frame.len() < most, "{} bytes for {index}", frame.len());
+                assert!(index == 0 || frame.len() < max, "{} bytes for {index}", frame.len());
                 assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
                 if index == 0 {
                     (head, frames) = (paris.snapshot_head(), Vec::new());

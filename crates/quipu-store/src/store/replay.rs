@@ -102,15 +102,15 @@ impl Store {
         self.drop_flushed_notes();
     }
 
-    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `most` keys.
+    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `max` keys.
     /// Returns true if expiries of the latest replay may remain. The host calls this regularly while nothing is replayed.
-    pub fn release_expiries(&mut self, most: usize) -> bool {
+    pub fn release_expiries(&mut self, max: usize) -> bool {
         if self.replay.is_on {
             self.replay = Replay { is_releasing: true, ..Replay::default() };
         }
         let after = self.replay.cursor.unwrap_or((HELD - 1, u32::MAX));
         let (mut due, mut examined) = (Vec::new(), 0);
-        for (place, name, object) in self.keys.hiding(0, after, NEVER).take(most) {
+        for (place, name, object) in self.keys.hiding(0, after, NEVER).take(max) {
             let mut held = object.expiries.iter().filter(|expiry| expiry.until == place.0);
             if held
                 .all(|expiry| self.releases_for(self.incarnations.id(expiry.dot.incarnation()).node.as_str()))
@@ -119,7 +119,7 @@ impl Store {
             }
             (self.replay.cursor, examined) = (Some(place), examined + 1);
         }
-        if examined < most {
+        if examined < max {
             (self.replay.cursor, self.replay.is_releasing) = (None, false);
         }
         for (key, expiry) in due {

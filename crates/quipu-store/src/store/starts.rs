@@ -2,7 +2,7 @@
 
 use super::Store;
 
-/// Most starts with which a site begins to work. The rest of the 65,535 indexes is for sites that start before they know of each other.
+/// Maximum number of starts with which a site begins to work. The rest of the 65,535 indexes is for sites that start before they know of each other.
 const MAX_STARTS: usize = 65_000;
 
 /// Number of starts from which the operator is warned. The memory for what they had seen grows with its square, and is 100 MB by then.

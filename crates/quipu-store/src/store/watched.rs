@@ -127,7 +127,7 @@ impl Store {
         self.watched.ready = self.watched.awaited.keys().cloned().collect();
         self.watched.note_swap();
         self.take_values_of(old);
-        (self.may_flush, self.recent.most) = (false, old.recent.most);
+        (self.may_flush, self.recent.max) = (false, old.recent.max);
         let (policy, samples) = old.policy();
         self.set_policy(policy, samples);
         self.set_counting(old.counting());

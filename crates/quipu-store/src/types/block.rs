@@ -16,10 +16,10 @@ use super::COPIED;
 use crate::incarnations::{Dot, Incarnation};
 use crate::steps::{folded, unfolded, write};
 
-/// Most entries of a part that is stored in one block.
+/// Maximum number of entries of a part that is stored in one block.
 pub(crate) const ENTRIES: usize = 64;
 
-/// Most bytes of such a part.
+/// Maximum number of bytes of such a part.
 pub(crate) const BYTES: usize = 4096;
 
 /// Bits of a length that hold the form of the value.
@@ -224,20 +224,20 @@ impl<V: Packed> Block<V> {
         self.put_with(place, name, value.origin(), BYTES, |origin, bytes| value.pack(origin, bytes))
     }
 
-    /// Does the same with a value that `pack` encodes. The block may have `most` bytes. A new one has the origin `first`.
+    /// Does the same with a value that `pack` encodes. The block may have `max` bytes. A new one has the origin `first`.
     pub(crate) fn put_with(
         &mut self,
         place: Range<usize>,
         name: &[u8],
         first: Origin,
-        most: usize,
+        max: usize,
         pack: impl FnOnce(&Origin, &mut Vec<u8>) -> Option<u8>,
     ) -> bool {
         let mut bytes = Vec::with_capacity(place.len().max(64));
         let origin = if self.is_empty() { first } else { self.origin() };
         let Some(form) = pack(&origin, &mut bytes) else { return false };
         let length = bytes.len();
-        if self.size() + name.len() + length > most {
+        if self.size() + name.len() + length > max {
             return false;
         }
         write_head(&mut bytes, name, form, length);

@@ -15,7 +15,7 @@ use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::scalar::{Scalar, Shown, Steps};
 use crate::table::{Cells, Table};
 
-/// Most fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
+/// Maximum number of fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
 const SMALL: (usize, usize) = (512, 64);
 
 /// The fields of a hash. A field without a value is kept while its steps are needed.
@@ -330,8 +330,8 @@ impl Part for Fields {
     }
 
     fn encoding(&self, incarnations: &Incarnations) -> &'static str {
-        let (most, longest) = SMALL;
-        let is_small = self.len() <= most
+        let (max, longest) = SMALL;
+        let is_small = self.len() <= max
             && self.pairs(incarnations).all(|(name, value)| name.len().max(value.len()) <= longest);
         if is_small { "listpack" } else { "hashtable" }
     }

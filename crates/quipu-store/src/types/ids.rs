@@ -25,7 +25,7 @@ use crate::number::Number;
 use crate::scalar::mark;
 use crate::table::Table;
 
-/// Most ids of a key that are examined at a time.
+/// Maximum number of ids of a key that are examined at a time.
 const EXAMINED: u32 = 10_000;
 
 /// The beginning of the hash of an id. So an id takes little memory, however long it is.

@@ -43,17 +43,17 @@ pub(crate) enum ListChange<'a> {
 
 /// Reading.
 impl List {
-    /// Returns the elements with a value among the first `most`, each with its index. With `is_back`, begins with the last one.
+    /// Returns the elements with a value among the first `max`, each with its index. With `is_back`, begins with the last one.
     pub(crate) fn search<'a>(
         &'a self,
         value: &'a [u8],
         is_back: bool,
-        most: usize,
+        max: usize,
     ) -> impl Iterator<Item = (usize, Element<'a, Step>)> {
         let chunks = 0..self.chunks();
         let (forwards, backwards) = if is_back { (0..0, chunks) } else { (chunks, 0..0) };
         let elements = self.elements_in(forwards).chain(self.elements_back_in(backwards));
-        let elements = elements.take(most).enumerate();
+        let elements = elements.take(max).enumerate();
         let len = if is_back { self.len() } else { 0 };
         let index = move |number| if is_back { len - 1 - number } else { number };
         elements

@@ -25,7 +25,7 @@ use crate::table::Table;
 pub(crate) use many::Entry as Member;
 use many::{Many, is_before};
 
-/// Most members, and most bytes of a name, of a sorted set that Redis stores in one piece.
+/// Maximum number of members, and most bytes of a name, of a sorted set that Redis stores in one piece.
 const SMALL: (usize, usize) = (128, 64);
 
 /// The members of a sorted set. A member without a score is kept while its steps are needed.
@@ -82,8 +82,8 @@ impl SortedSet {
 
     /// Returns true if Redis would store the members in one piece.
     pub(crate) fn is_small(&self) -> bool {
-        let (most, longest) = SMALL;
-        self.len() <= most && self.range(0..most).all(|(name, _)| name.len() <= longest)
+        let (max, longest) = SMALL;
+        self.len() <= max && self.range(0..max).all(|(name, _)| name.len() <= longest)
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {

@@ -76,18 +76,18 @@ impl<S: Spot> Sequence<S> {
         elements.skip_while(move |element| element.compare(&position).is_gt())
     }
 
-    /// Returns the number of elements from one position up to another, which does not count, but at most `most`.
-    pub(crate) fn count(&self, from: &S::Position, until: &S::Position, most: usize) -> usize {
+    /// Returns the number of elements from one position up to another, which does not count, but at most `max`.
+    pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
         let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
         if let Self::Many(many) = self {
             for (_, len) in many.order.iter().take(last).skip(first) {
                 count += len;
-                if count.saturating_sub(before) >= most {
+                if count.saturating_sub(before) >= max {
                     break;
                 }
             }
         }
-        count.saturating_sub(before).min(most)
+        count.saturating_sub(before).min(max)
     }
 
     /// Returns the last position.

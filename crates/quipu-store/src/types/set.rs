@@ -14,7 +14,7 @@ use crate::change::FieldSum;
 use crate::incarnations::{Author, Dot, Incarnations};
 use crate::table::Table;
 
-/// Most members of a set that Redis stores as a list of integers.
+/// Maximum number of members of a set that Redis stores as a list of integers.
 const SMALL: usize = 512;
 
 /// A dot without alignment, so that a member takes 29 bytes and its part of the index.
@@ -274,7 +274,7 @@ impl Many {
         self.table.range(cells).map(|(cell, name, _)| (name, self.additions_at(cell)))
     }
 
-    /// Most often the author had seen all additions, which takes little time.
+    /// Maximum often the author had seen all additions, which takes little time.
     fn clear(&mut self, author: &Author<'_>) {
         let has_seen = |first: &First| author.has_seen(Dot::from_bytes(*first));
         if self.table.iter().all(|(_, first)| has_seen(first))

@@ -124,9 +124,9 @@ impl Stream {
         self.entries.elements(index).next().map(|entry| entry.position())
     }
 
-    /// Returns the number of entries before an id, but at most `most`.
-    pub(crate) fn count_before(&self, id: Id, most: usize) -> usize {
-        self.entries.count(&Id::MIN, &id, most)
+    /// Returns the number of entries before an id, but at most `max`.
+    pub(crate) fn count_before(&self, id: Id, max: usize) -> usize {
+        self.entries.count(&Id::MIN, &id, max)
     }
 
     pub(crate) fn has_entry(&self, id: Id) -> bool {

@@ -346,10 +346,10 @@ fn members_that_both_sites_added_cost_little_more_than_others() {
 
 #[test]
 fn a_sum_beyond_64_bits_can_be_stepped_back() {
-    let most = i64::MAX - 7;
+    let max = i64::MAX - 7;
     for (before, step, back) in [
-        (format!("SET k {most}"), "INCRBY k 5", "DECRBY k 100"),
-        (format!("HSET k f {most}"), "HINCRBY k f 5", "HINCRBY k f -100"),
+        (format!("SET k {max}"), "INCRBY k 5", "DECRBY k 100"),
+        (format!("HSET k f {max}"), "HINCRBY k f 5", "HINCRBY k f -100"),
     ] {
         let mut sites = Sites::new();
         sites.call(0, &before);
@@ -358,7 +358,7 @@ fn a_sum_beyond_64_bits_can_be_stepped_back() {
             sites.call(site, step);
         }
         sites.heal();
-        assert_eq!(sites.call(0, back), Reply::Integer(most - 90));
+        assert_eq!(sites.call(0, back), Reply::Integer(max - 90));
     }
 }
 

@@ -18,7 +18,7 @@ use libm::{asin, cos, sin};
 const BITS: u32 = 26;
 
 /// Largest longitude and latitude. The projection of web maps ends there, too.
-const MOST: [f64; 2] = [180.0, 85.051_128_78];
+const MAX_COORDINATES: [f64; 2] = [180.0, 85.051_128_78];
 
 /// Mean radius of the Earth, in metres.
 const RADIUS: f64 = 6_372_797.560_856;
@@ -38,21 +38,24 @@ pub(super) struct Place(pub(super) [f64; 2]);
 
 impl Place {
     pub(super) fn is_on_map(self) -> bool {
-        self.0.iter().zip(MOST).all(|(part, most)| part.abs() <= most)
+        self.0.iter().zip(MAX_COORDINATES).all(|(part, max)| part.abs() <= max)
     }
 
     /// Returns the middle of the cell that a score stands for.
     pub(super) fn of_score(score: f64) -> Self {
         let bits = score as u64;
-        let middle = |cell: u64, most: f64| {
-            let edge = |cell: u64| cell as f64 / f64::from(1 << BITS) * (2.0 * most) - most;
-            f64::midpoint(edge(cell), edge(cell + 1)).clamp(-most, most)
+        let middle = |cell: u64, max: f64| {
+            let edge = |cell: u64| cell as f64 / f64::from(1 << BITS) * (2.0 * max) - max;
+            f64::midpoint(edge(cell), edge(cell + 1)).clamp(-max, max)
         };
-        Self([middle(every_second(bits >> 1), MOST[0]), middle(every_second(bits), MOST[1])])
+        Self([
+            middle(every_second(bits >> 1), MAX_COORDINATES[0]),
+            middle(every_second(bits), MAX_COORDINATES[1]),
+        ])
     }
 
     pub(super) fn score(self) -> f64 {
-        self.cell(MOST) as f64
+        self.cell(MAX_COORDINATES) as f64
     }
 
     /// Returns the usual short name of the place. It has the bits of a cell, but in a map that ends at the poles.
@@ -64,8 +67,8 @@ impl Place {
     }
 
     /// Returns the number of the place's cell in the finest grid of a map with these limits.
-    fn cell(self, most: [f64; 2]) -> u64 {
-        let part = |at: usize| ((self.0[at] + most[at]) / (2.0 * most[at]) * f64::from(1 << BITS)) as u64;
+    fn cell(self, max: [f64; 2]) -> u64 {
+        let part = |at: usize| ((self.0[at] + max[at]) / (2.0 * max[at]) * f64::from(1 << BITS)) as u64;
         number([part(0), part(1)])
     }
 
@@ -143,7 +146,7 @@ impl Shape {
         // The area is widest, in degrees, at its edge that is closer to a pole.
         let edge = latitude.abs() * DEGREE + height;
         if edge >= FRAC_PI_2 || width >= PI {
-            return [MOST[0], height / DEGREE];
+            return [MAX_COORDINATES[0], height / DEGREE];
         }
         let widest = 2.0 * asin((sin(width / 2.0) / cos(edge)).min(1.0));
         [widest.max(width / cos(edge)) / DEGREE, height / DEGREE]
@@ -175,8 +178,8 @@ struct Grid {
 
 impl Grid {
     fn new(bits: u32, centre: Place) -> Self {
-        let size = MOST.map(|most| 2.0 * most / f64::from(1 << bits));
-        let place: [f64; 2] = std::array::from_fn(|at| centre.0[at] + MOST[at]);
+        let size = MAX_COORDINATES.map(|max| 2.0 * max / f64::from(1 << bits));
+        let place: [f64; 2] = std::array::from_fn(|at| centre.0[at] + MAX_COORDINATES[at]);
         let cell = std::array::from_fn(|at| ((place[at] / size[at]) as i64).min((1 << bits) - 1));
         let edges = std::array::from_fn(|at| {
             let before = place[at] - cell[at] as f64 * size[at];

@@ -159,8 +159,8 @@ pub(in crate::commands) fn xautoclaim(
         options = match rest {
             [number, rest @ ..] if is(option, "count") => {
                 let number = integer(number).unwrap_or(0);
-                let most = i64::MAX / 16;
-                count = usize::try_from(number).ok().filter(|_| (1..=most).contains(&number)).unwrap_or(0);
+                let max = i64::MAX / 16;
+                count = usize::try_from(number).ok().filter(|_| (1..=max).contains(&number)).unwrap_or(0);
                 if count == 0 {
                     return Err(Failure::new("ERR COUNT must be > 0"));
                 }

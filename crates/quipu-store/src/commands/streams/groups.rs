@@ -256,7 +256,7 @@ pub(in crate::commands) fn xreadgroup(
 ) -> Result {
     let reading = Reading::parse(arguments, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
-    let most = if reading.count == 0 { usize::MAX } else { reading.count };
+    let max = if reading.count == 0 { usize::MAX } else { reading.count };
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = store.group(key, name, " in XREADGROUP with GROUP option")?;
@@ -284,24 +284,24 @@ pub(in crate::commands) fn xreadgroup(
         }
         out.stream();
         out.bulk(key_at(key));
-        hand_out(store, key, (name, consumer), (found, most), !reading.acknowledges, out)?;
+        hand_out(store, key, (name, consumer), (found, max), !reading.acknowledges, out)?;
     }
     Ok(())
 }
 
-/// Replies with at most `most` entries, and notes that the consumer has them.
+/// Replies with at most `max` entries, and notes that the consumer has them.
 fn hand_out(
     store: &mut Store,
     key: &[u8],
     (name, consumer): (&[u8], &[u8]),
-    (found, most): (Found, usize),
+    (found, max): (Found, usize),
     keeps: bool,
     out: &mut dyn Output,
 ) -> Result {
     let (stream, group) = store.group(key, name, "")?;
     let (entries, progress) = match found {
         Found::New => {
-            let new: Vec<_> = stream.undelivered(group).take(most).collect();
+            let new: Vec<_> = stream.undelivered(group).take(max).collect();
             out.array(new.len());
             for (id, _) in &new {
                 write_at(stream, *id, out);
@@ -312,7 +312,7 @@ fn hand_out(
         }
         Found::Known(after) => {
             let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
-            let known: Vec<_> = known.take(most).map(|pending| (pending.id, pending.count)).collect();
+            let known: Vec<_> = known.take(max).map(|pending| (pending.id, pending.count)).collect();
             out.array(known.len());
             for (id, _) in &known {
                 write_at(stream, *id, out);

@@ -44,8 +44,8 @@ pub(in crate::commands) fn xinfo(
             [] => describe(stream, out),
             [full] if is(full, "full") => describe_all(stream, 10, out),
             [full, count, number] if is(full, "full") && is(count, "count") => {
-                let most = usize::try_from(integer(number)?).unwrap_or(10);
-                describe_all(stream, if most == 0 { usize::MAX } else { most }, out);
+                let max = usize::try_from(integer(number)?).unwrap_or(10);
+                describe_all(stream, if max == 0 { usize::MAX } else { max }, out);
             }
             _ => return Err(Failure::wrong_subcommand("XINFO", name)),
         },
@@ -100,11 +100,11 @@ fn describe(stream: &Stream, out: &mut dyn Output) {
     }
 }
 
-fn describe_all(stream: &Stream, most: usize, out: &mut dyn Output) {
+fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
     out.map(9);
     head(stream, out);
     out.bulk(b"entries");
-    write_entries(&stream.range(Id::MIN, Id::MAX).take(most).collect::<Vec<StreamEntry<'_>>>(), out);
+    write_entries(&stream.range(Id::MIN, Id::MAX).take(max).collect::<Vec<StreamEntry<'_>>>(), out);
     out.bulk(b"groups");
     out.array(stream.count_groups());
     for group in stream.groups() {
@@ -113,7 +113,7 @@ fn describe_all(stream: &Stream, most: usize, out: &mut dyn Output) {
         out.bulk(b"pel-count");
         integer_of(group.pending.len(), out);
         out.bulk(b"pending");
-        let pending: Vec<_> = group.pending.from(Id::MIN).take(most).collect();
+        let pending: Vec<_> = group.pending.from(Id::MIN).take(max).collect();
         write_pending(&pending, true, out);
         out.bulk(b"consumers");
         out.array(group.consumers().len());
@@ -126,7 +126,7 @@ fn describe_all(stream: &Stream, most: usize, out: &mut dyn Output) {
             out.bulk(b"pel-count");
             integer_of(group.pending.count_of(name), out);
             out.bulk(b"pending");
-            write_pending(&group.pending.of(name, Id::MIN).take(most).collect::<Vec<_>>(), false, out);
+            write_pending(&group.pending.of(name, Id::MIN).take(max).collect::<Vec<_>>(), false, out);
         }
     }
 }

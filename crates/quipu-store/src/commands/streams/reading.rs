@@ -11,8 +11,8 @@ use crate::{Output, Store};
 
 type Result<T = ()> = std::result::Result<T, Failure>;
 
-/// Most entries for a client that has waited, unless it says otherwise.
-const MOST: usize = 1000;
+/// Maximum number of entries for a client that has waited, unless it says otherwise.
+const MAX_ENTRIES: usize = 1000;
 
 /// The byte between an id and the number of an arrival, in the place of an id. Clients do not write it.
 const SEPARATOR: char = '\0';
@@ -21,7 +21,7 @@ const SEPARATOR: char = '\0';
 pub(in crate::commands) struct Reading<'a> {
     /// The names of the group and the consumer.
     pub(in crate::commands) group: Option<(&'a [u8], &'a [u8])>,
-    /// Most entries of each stream, or 0.
+    /// Maximum number of entries of each stream, or 0.
     pub(super) count: usize,
     /// The time for which the command waits, if it does.
     pub(in crate::commands) block: Option<&'a [u8]>,
@@ -164,8 +164,8 @@ pub(in crate::commands) fn xread(
 ) -> Result {
     let reading = Reading::parse(arguments, false)?;
     let has_waited = arguments.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
-    let most = match reading.count {
-        0 if has_waited => MOST,
+    let max = match reading.count {
+        0 if has_waited => MAX_ENTRIES,
         0 => usize::MAX,
         count => count,
     };
@@ -193,7 +193,7 @@ pub(in crate::commands) fn xread(
         }
         out.stream();
         out.bulk(key_at(key));
-        write_entries(&entries(key, is_last, place).take(most).collect::<Vec<_>>(), out);
+        write_entries(&entries(key, is_last, place).take(max).collect::<Vec<_>>(), out);
     }
     Ok(())
 }

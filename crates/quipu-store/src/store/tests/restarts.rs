@@ -5,7 +5,7 @@ use crate::types::SortedSet;
 
 #[test]
 fn steps_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
-    let (least, most) = (i64::MIN, i64::MAX);
+    let (least, max) = (i64::MIN, i64::MAX);
     let value = |store: &mut Store| call(store, "GET n");
     // Steps of one frame, and of a frame each.
     for seals in [false, true] {
@@ -18,16 +18,16 @@ fn steps_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
             value(&mut store)
         };
         run(&format!("SET n {least}"));
-        run(&format!("INCRBY n {most}"));
-        assert_eq!(run(&format!("INCRBY n {most}")), Reply::Bulk((most - 1).to_string().into()));
+        run(&format!("INCRBY n {max}"));
+        assert_eq!(run(&format!("INCRBY n {max}")), Reply::Bulk((max - 1).to_string().into()));
         // The sum still needs more than 64 bits, and then no longer.
         run("DECR n");
         run("INCR other");
-        assert_eq!(run(&format!("DECRBY n {most}")), Reply::Bulk("-2".into()));
-        run(&format!("INCRBY n {most}"));
+        assert_eq!(run(&format!("DECRBY n {max}")), Reply::Bulk("-2".into()));
+        run(&format!("INCRBY n {max}"));
         log.extend(store.take_frames().map(|frame| frame.bytes));
         let mut again = restart(&log, 2);
-        assert_eq!(value(&mut again), Reply::Bulk((most - 2).to_string().into()), "{seals}");
+        assert_eq!(value(&mut again), Reply::Bulk((max - 2).to_string().into()), "{seals}");
         assert_eq!(call(&mut again, "GET other"), Reply::Bulk("1".into()));
         assert_eq!(again.dump(), store.dump());
     }

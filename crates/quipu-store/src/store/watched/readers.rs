@@ -84,8 +84,8 @@ impl Store {
     }
 
     /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more
-    /// than `most` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
-    pub fn note_reader(&mut self, key: &[u8], client: u64, most: usize, max_bytes: u64) {
+    /// than `max` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
+    pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
         let readers = &mut self.watched.readers;
         if let Some((_, clients)) = readers.by_key.get_mut(key) {
             if let Err(at) = clients.binary_search(&client) {
@@ -99,7 +99,7 @@ impl Store {
             readers.by_age.insert(readers.last, Arc::clone(&key));
             readers.by_key.insert(key, (readers.last, vec![client]));
         }
-        while (readers.by_key.len() > most || readers.bytes > max_bytes)
+        while (readers.by_key.len() > max || readers.bytes > max_bytes)
             && let Some((_, oldest)) = readers.by_age.pop_first()
         {
             readers.report(&oldest);

@@ -13,7 +13,7 @@ use crate::types::Sequence;
 use crate::types::chunk::{Element, Write};
 use crate::types::id::{Added, Id};
 
-/// Most entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
+/// Maximum number of entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
 const MAX_WALKED: usize = 64;
 
 /// The incarnations that have added entries.

@@ -4,8 +4,8 @@ use serde_bytes::Bytes;
 
 use crate::steps::{read, write};
 
-/// Most lists of names in a stream, and most bytes of one. Entries with others contain their names.
-const MOST: usize = 64;
+/// Maximum number of lists of names in a stream, and most bytes of one. Entries with others contain their names.
+const MAX_NAMES: usize = 64;
 const LENGTH: usize = 1024;
 
 /// The lists of names that entries refer to.
@@ -18,7 +18,7 @@ impl Names {
         let mut names = Vec::new();
         texts.iter().step_by(2).for_each(|name| write_text(&mut names, name));
         let mut known = self.0.iter().position(|known| **known == *names);
-        if known.is_none() && self.0.len() < MOST && names.len() <= LENGTH {
+        if known.is_none() && self.0.len() < MAX_NAMES && names.len() <= LENGTH {
             known = Some(self.0.len());
             self.0.push(names.into());
         }

@@ -42,8 +42,8 @@ impl Pair {
         assert_eq!(&call(&mut self.store, args), reply, "{line}");
     }
 
-    fn push(&mut self, most: usize) {
-        let count = if self.rng.u8(..20) == 0 { most } else { 1 };
+    fn push(&mut self, max: usize) {
+        let count = if self.rng.u8(..20) == 0 { max } else { 1 };
         let values: Vec<_> = (0..count).map(|_| self.value()).collect();
         let is_head = self.rng.bool();
         if is_head {
