@@ -30,7 +30,7 @@ use quipu_crdt::NodeName;
 use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Reason};
 use quipu_store::{FrameError, Output};
 use serde_bytes::ByteBuf;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, sink, snapshot};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -268,7 +268,7 @@ async fn run(
             writer.write_all(batch.rest()).await?;
             writer.write_all(&frame(Vec::new(), &problem)?).await?;
             writer.shutdown().await?;
-            snapshot(&mut reader, &mut sink()).await
+            copy(&mut reader, &mut sink()).await
         };
         // The reason was reported here, whether or not it arrives there.
         let _ = patiently(farewell).await;

@@ -86,7 +86,7 @@ struct Saved {
 impl Read for Saved {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         while self.chunk.is_empty()
-            && let Some((chunk, is_last)) = self.store.save_piece(CHUNK)
+            && let Some((chunk, is_last)) = self.store.save_chunk(CHUNK)
         {
             self.chunk = chunk.into();
             if is_last {

@@ -67,7 +67,7 @@ impl RepairCommand {
             };
             say(format!("lost: {part} of {}", lost.file));
         }
-        if repaired.lacks_copy {
+        if repaired.lacks_snapshot {
             say("lost: data older than the write-ahead log, because the snapshot is missing or damaged");
         }
         if repaired.lacks_manifest {
@@ -79,10 +79,10 @@ impl RepairCommand {
             say("These keys may be wrong. Keys that were changed only in the lost part cannot be listed:");
             repaired.keys.iter().for_each(|key| say(format!("  {}", key.escape_ascii())));
         }
-        if !self.alone && (repaired.lacks_copy || !repaired.lost.is_empty()) {
+        if !self.alone && (repaired.lacks_snapshot || !repaired.lost.is_empty()) {
             say("The other sites will send the missing data. If there are none, use --alone.");
         }
-        let peer = if repaired.lacks_copy && !self.alone { " --peer HOST:PORT" } else { "" };
+        let peer = if repaired.lacks_snapshot && !self.alone { " --peer HOST:PORT" } else { "" };
         complain(format!("start it with: quipu serve --data {new}{peer}"));
     }
 }
@@ -97,7 +97,7 @@ fn json(repaired: &Repaired, new: &str) -> String {
         "folder": new,
         "records": repaired.records,
         "lost": lost,
-        "lacks_copy": repaired.lacks_copy,
+        "lacks_copy": repaired.lacks_snapshot,
         "lacks_manifest": repaired.lacks_manifest,
         "keys": keys,
     })

@@ -7,7 +7,7 @@ use quipu_store::{FORMAT, RESERVED, Replies, Reply, Store, play};
 use serde_bytes::ByteBuf;
 
 use crate::snapshots::tests::site;
-use crate::{Effect, Input, MemoryLog, Now, Opened, Outcome, Settings, Site, Task, Waiting};
+use crate::{CausalBuffer, Effect, Input, MemoryLog, Now, Opened, Outcome, Settings, Site, Task};
 
 pub(super) const PARIS: usize = 0;
 pub(super) const TOKYO: usize = 1;
@@ -31,7 +31,7 @@ impl Pair {
         let mut sites = ["paris", "tokyo"].map(|name| {
             let store = Store::new(ReplicaId::new(name.into(), 1), 7);
             let settings = Settings { format, ..site(name).settings };
-            Site::open(Opened { store, waiting: Waiting::default(), last_snapshot: 0 }, settings, 7)
+            Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, 7)
         });
         let hellos = [TOKYO, PARIS].map(|at| sites[at].hello(0, Vec::new()));
         for (site, hello) in sites.iter_mut().zip(&hellos) {

@@ -75,7 +75,7 @@ impl World {
                 Effect::SharedLog(ask) => self.nodes[at].asks.push_back(ask),
                 Effect::Snapshot(SnapshotStep::Part(_)) => self.step(at, Input::SnapshotRoom),
                 Effect::Snapshot(SnapshotStep::End(position)) => {
-                    self.step(at, Input::SnapshotState(position, Some(1)))
+                    self.step(at, Input::SnapshotSaved(position, Some(1)))
                 }
                 Effect::Tell(_, text) => self.nodes[at].told = text.into_owned(),
                 _ => {}
