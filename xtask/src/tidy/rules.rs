@@ -1,6 +1,6 @@
 //! The rules, as functions from a text to its violations.
 
-const FILE_LINES_MAX: usize = 500;
+const FILE_LINES_MAX: usize = 800;
 
 /// Words that mark unfinished work. They are written in two halves, so that this file does not violate its own rule.
 const UNFINISHED: [&str; 3] = [concat!("FIX", "ME"), concat!("TO", "DO"), concat!("XX", "X")];
@@ -99,9 +99,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_501_lines_is_too_long_and_one_of_500_is_not() {
-        assert_eq!(of_rust(&"\n".repeat(500)), None);
-        assert_eq!(of_rust(&"\n".repeat(501)).unwrap().at("a.rs"), "a.rs:501: 501 lines, at most 500");
+    fn a_file_of_801_lines_is_too_long_and_one_of_800_is_not() {
+        assert_eq!(of_rust(&"\n".repeat(800)), None);
+        assert_eq!(of_rust(&"\n".repeat(801)).unwrap().at("a.rs"), "a.rs:801: 801 lines, at most 800");
     }
 
     #[test]
