@@ -133,6 +133,17 @@
 //! The built-in [`nodes`] are examples: `echo` has 20 lines, `lossy` is the counter above, and [`nodes::slots`] and
 //! [`nodes::chain`] explain why they are correct.
 //!
+//! # Features
+//!
+//! The default feature `store` provides `nodes::StoreNode`, which contains the Redis implementation of `quipu serve`.
+//! Your own nodes do not need it, and compile faster without it:
+//!
+//! ```sh
+//! cargo add --no-default-features --path ../quipu/crates/quipu-node
+//! ```
+//!
+//! `quipu-maelstrom` does not enable the feature, so a program that depends on it alone has no store either.
+//!
 //! # Code map
 //! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `seat.rs`: the data that a world keeps for each
 //!   node. `rng.rs`, `time.rs`: randomness and time as arguments.

@@ -17,6 +17,7 @@ use super::or_set::OrSetNode;
 use super::owned_logs::OwnedLogs;
 use super::settings::{Remedy, Settings, UnknownName};
 use super::slots::Slots;
+#[cfg(feature = "store")]
 use super::store::{Serves, StoreNode};
 use super::text::TextNode;
 use super::text_by_index::TextByIndex;
@@ -78,9 +79,9 @@ pub enum NodeKind {
     Chain,
     /// [`GossipCounter`]
     Gossip,
-    /// [`StoreNode`] with a counter
+    /// `StoreNode` with a counter. It needs the feature `store`.
     Store,
-    /// [`StoreNode`] with a set
+    /// `StoreNode` with a set. It needs the feature `store`.
     StoreSet,
 }
 
@@ -273,7 +274,8 @@ impl NodeKind {
         }
     }
 
-    /// Creates a node of this kind.
+    /// Creates a node of this kind. Without the feature `store`, [`Store`](Self::Store) and [`StoreSet`](Self::StoreSet)
+    /// refuse every request.
     pub fn build(self, settings: &Settings) -> Box<dyn Node> {
         match self {
             Self::Echo => Box::new(Echo),
@@ -308,8 +310,16 @@ impl NodeKind {
                 gossip: settings.gossip,
                 durable: settings.durable,
             })),
+            #[cfg(feature = "store")]
             Self::Store => Box::new(StoreNode::new(settings, Serves::Counter)),
+            #[cfg(feature = "store")]
             Self::StoreSet => Box::new(StoreNode::new(settings, Serves::Set)),
+            // The variants exist in any case. Otherwise a crate that enables the feature would break the matches of another.
+            #[cfg(not(feature = "store"))]
+            Self::Store | Self::StoreSet => Box::new(super::PerRequest::new(|_, _| async {
+                let text = "this node needs the feature `store` of quipu-node";
+                crate::Reply::error(crate::ErrorKind::NotSupported, text)
+            })),
         }
     }
 }

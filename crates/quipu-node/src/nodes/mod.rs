@@ -30,6 +30,7 @@ mod registers;
 mod replica;
 mod settings;
 pub mod slots;
+#[cfg(feature = "store")]
 mod store;
 mod text;
 mod text_by_index;
@@ -63,6 +64,7 @@ pub use quorum::Quorum;
 pub use registers::registers;
 pub use settings::{Remedy, Settings, UnknownName};
 pub use slots::Slots;
+#[cfg(feature = "store")]
 pub use store::StoreNode;
 pub use text::TextNode;
 pub use transaction_log::TransactionLog;
