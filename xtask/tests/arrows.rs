@@ -1,14 +1,17 @@
 //! The dependency arrows of ARCHITECTURE.md, checked against the manifests as cargo reads them; and those between the
-//! folders of the harness, checked against its source.
+//! layers inside a crate, checked against its source. `layers/mod.rs` has the rules for these.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod layers;
+
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+
+use layers::Crate;
 
 /// Each crate, and the crates of ours that it may know. Whoever adds a crate adds a line here.
 const ARROWS: [(&str, &[&str]); 18] = [
@@ -77,14 +80,24 @@ struct Dependency {
     for_tests: bool,
 }
 
+/// Returns the root of the workspace. Cargo runs a test in the directory of its package.
+fn root() -> PathBuf {
+    let here = std::env::current_dir().unwrap();
+    here.ancestors().find(|directory| directory.join("crates").is_dir()).map(Path::to_owned).unwrap()
+}
+
+/// Returns the output of a cargo command.
+fn cargo(arguments: &str) -> String {
+    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let output =
+        Command::new(cargo).current_dir(root()).args(arguments.split(' ')).arg("--offline").output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
 /// Every crate of the workspace with all it depends on: normal, build and development.
 fn manifests() -> BTreeMap<String, Vec<Dependency>> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let arguments = ["metadata", "--no-deps", "--offline", "--format-version", "1"];
-    let output = Command::new(cargo).current_dir(root).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let metadata: Value = serde_json::from_str(&cargo("metadata --no-deps --format-version 1")).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
     packages.iter().map(|package| (name(package), dependencies(package))).collect()
 }
@@ -170,65 +183,53 @@ fn no_crate_but_the_engines_uses_an_async_runtime() {
     }
 }
 
-/// The source of the harness. Its folders are floors, and the first lines of their `mod.rs` say what each may import.
-const HARNESS: &str = "../crates/quipu-harness/src";
-
-/// The folders and files of a folder.
-fn entries(folder: &Path) -> Vec<PathBuf> {
-    fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect()
-}
-
-/// Each floor of the harness with its rule.
-fn floors() -> BTreeMap<String, String> {
-    let rule = |folder: PathBuf| {
-        let text = fs::read_to_string(folder.join("mod.rs")).unwrap();
-        let rule = text.lines().find_map(|line| line.strip_prefix("//! Imports: "));
-        let rule =
-            rule.unwrap_or_else(|| panic!("{}/mod.rs has no line `//! Imports: ...`", folder.display()));
-        (folder.file_name().unwrap().to_str().unwrap().to_owned(), rule.to_owned())
-    };
-    entries(Path::new(HARNESS)).into_iter().filter(|path| path.is_dir()).map(rule).collect()
-}
-
-/// True if a rule allows the import of a floor.
-fn allows(rule: &str, floor: &str) -> bool {
-    rule.contains(&format!("`{floor}`"))
-}
-
-/// Fails if a file imports a floor that its own floor may not import. Files beside the floors may import none.
-fn check_imports(path: &Path, floor: &str, floors: &BTreeMap<String, String>) {
-    if path.is_dir() {
-        return entries(path).iter().for_each(|path| check_imports(path, floor, floors));
-    }
-    if path.extension().is_none_or(|extension| extension != "rs") {
-        return;
-    }
-    let rule = floors.get(floor).map_or("no floor.", String::as_str);
-    for (number, line) in (1..).zip(fs::read_to_string(path).unwrap().lines()) {
-        let code = line.split("//").next().unwrap_or_default();
-        for import in code.split("crate::").skip(1) {
-            let name = import.split([':', ';', ',', ' ']).next().unwrap_or_default();
-            let is_floor = floors.contains_key(name) && name != floor || name.starts_with('{');
-            let place = format!("{}:{number}", path.display());
-            assert!(
-                !is_floor || allows(rule, name),
-                "{place} imports `{name}`, but the rule of `{floor}` is: Imports: {rule}"
-            );
+/// Cargo unifies features, so one dependency with the default features of `quipu-node` would bring the store back.
+#[test]
+fn a_maelstrom_node_can_leave_out_the_store() {
+    for (selection, has_store) in [
+        ("--package quipu-maelstrom", false),
+        ("--package quipu-maelstrom --package quipu-node --no-default-features", false),
+        ("--package quipu-node", true),
+        ("--package quipu", true),
+    ] {
+        let tree = cargo(&format!("tree --edges normal,build --prefix none {selection}"));
+        for name in ["quipu-store ", "quipu-site "] {
+            assert_eq!(tree.lines().any(|line| line.starts_with(name)), has_store, "{selection}:\n{tree}");
         }
     }
 }
 
+/// Fails with all violations that `check` finds in a crate.
+fn assert_layers(package: &str, check: impl FnOnce(Crate) -> Vec<String>) {
+    let src = format!("crates/{package}/src");
+    let violations = check(Crate::read(&root().join(&src)));
+    let lines: Vec<String> = violations.iter().map(|violation| format!("{src}/{violation}")).collect();
+    assert!(lines.is_empty(), "{} violations:\n{}", lines.len(), lines.join("\n"));
+}
+
+fn all_rules(code: Crate) -> Vec<String> {
+    [Crate::import_violations, Crate::type_violations]
+        .into_iter()
+        .flat_map(move |check| check(&code))
+        .collect()
+}
+
 #[test]
-fn no_floor_of_the_harness_imports_one_above_it() {
-    let floors = floors();
-    for path in entries(Path::new(HARNESS)) {
-        check_imports(&path, path.file_stem().unwrap().to_str().unwrap(), &floors);
-    }
-    // The rules themselves form no circle: some floor can always be taken away that imports none of the rest.
-    let mut rest = floors;
-    while !rest.is_empty() {
-        let lowest = rest.iter().find(|(_, rule)| !rest.keys().any(|floor| allows(rule, floor)));
-        let lowest = lowest.unwrap_or_else(|| panic!("these floors import each other: {rest:#?}")).0.clone();
-        rest.remove(&lowest);
-    }
+fn the_harness_keeps_its_layers() {
+    assert_layers("quipu-harness", |code| code.with_shared_files().import_violations());
+}
+
+#[test]
+fn the_store_keeps_its_layers() {
+    assert_layers("quipu-store", all_rules);
+}
+
+#[test]
+fn the_site_keeps_its_layers() {
+    assert_layers("quipu-site", all_rules);
+}
+
+#[test]
+fn the_server_keeps_its_layers() {
+    assert_layers("quipu-server", all_rules);
 }

@@ -26,9 +26,9 @@
 //!
 //! # Code map
 //!
-//! The folders are floors. Each imports only those above it in this table, as the first lines of its `mod.rs` say.
+//! The folders are layers. Each imports only those above it in this table, as the first lines of its `mod.rs` say.
 //!
-//! | floor | content |
+//! | layer | content |
 //! |---|---|
 //! | [`history`] | options, operations, faults, mistakes, and the record of a run |
 //! | [`world`] | where nodes run: the simulator, child processes, Redis-compatible servers |
@@ -39,7 +39,7 @@
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, page, results, and the folder with all of them |
 //!
-//! The files beside the floors are helpers that know no floor: [`packed`] unpacks and [`text_file`] decodes what users
+//! The files beside the layers are helpers that know no layer: [`packed`] unpacks and [`text_file`] decodes what users
 //! name, [`statistics`] has quantiles, [`zipf`] popular keys, and [`words`] plurals.
 //! [`sort`] and `maps` keep the compiled code small.
 //!
