@@ -184,7 +184,7 @@ impl Site {
                 self.is_copied = true;
                 let _ = self.store.add_chunk(chunk);
             }
-            Message::Report { version, .. }
+            Message::Heartbeat { version, .. }
             | Message::Requests { version, .. }
             | Message::SnapshotEnd(version) => {
                 if let Ok(version) = wire::decode::<VersionVector>(version) {
@@ -302,7 +302,7 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
         from = next;
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());
-    let report = Message::Report { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
+    let report = Message::Heartbeat { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
     let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
     vec![snapshot, report.encode().into_iter().chain(frames).collect()]
 }

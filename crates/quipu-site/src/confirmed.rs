@@ -23,12 +23,12 @@ impl Confirmed {
 }
 
 impl Site {
-    /// Returns true if the log is not written up to its end yet, and a report must follow once it is.
+    /// Returns true if the log is not written up to its end yet, and a heartbeat must follow once it is.
     pub const fn has_unconfirmed(&self) -> bool {
         self.confirmed.next.is_some()
     }
 
-    /// Returns the version for a report. The site's own changes always count: others must know them before they remove
+    /// Returns the version for a heartbeat. The site's own changes always count: others must know them before they remove
     /// expired keys.
     pub(crate) fn confirmed(&mut self, log: &impl Log) -> VersionVector {
         let (me, now, written) = (self.store.id(), self.store.version(), log.written());
@@ -86,7 +86,7 @@ pub(crate) mod tests {
         site.step(Input::Room("tokyo".into(), 0), log, Now::default(), &mut out);
         let version = out.iter().find_map(|effect| match effect {
             Effect::Send(_, message) => match Message::decode(message)? {
-                Message::Report { version, .. } => wire::decode(version).ok(),
+                Message::Heartbeat { version, .. } => wire::decode(version).ok(),
                 _ => None,
             },
             _ => None,

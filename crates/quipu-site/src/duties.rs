@@ -213,10 +213,10 @@ mod tests {
             let now = Now { wall, steady: wall };
             let version = wire::encode(version);
             let version = Bytes::new(&version);
-            let report =
-                Message::Report { incarnation: hello.incarnation, version, time, sent: wall, arrived: 0 }
+            let heartbeat =
+                Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: wall, arrived: 0 }
                     .encode();
-            for input in [Input::Received(NodeName::new("tokyo"), &report), Input::Tick] {
+            for input in [Input::Received(NodeName::new("tokyo"), &heartbeat), Input::Tick] {
                 paris.step(input, &mut log, now, &mut out);
             }
             (paris.store.expired(0, wall).len(), paris.store.version())
@@ -249,10 +249,10 @@ mod tests {
         let members = since.map(|since| ("oslo", 1000 * since)).into_iter().collect();
         let away = Message::Away { time, members }.encode();
         let version = Bytes::new(&version);
-        let report =
-            Message::Report { incarnation: hello.incarnation, version, time, sent: time, arrived: 0 }
+        let heartbeat =
+            Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: time, arrived: 0 }
                 .encode();
-        for message in [&away, &report] {
+        for message in [&away, &heartbeat] {
             run(&mut paris, 60, &[b"PING"], Input::Received("tokyo".into(), message));
         }
         run(&mut paris, 60, &[b"PING"], Input::Tick);
@@ -287,10 +287,10 @@ mod tests {
         assert!(!is_one_change(&mut paris));
         let version = wire::encode(&paris.store.version());
         let version = Bytes::new(&version);
-        let report =
-            Message::Report { incarnation: hello.incarnation, version, time: 0, sent: 0, arrived: 0 }
+        let heartbeat =
+            Message::Heartbeat { incarnation: hello.incarnation, version, time: 0, sent: 0, arrived: 0 }
                 .encode();
-        let input = Input::Received(NodeName::new("tokyo"), &report);
+        let input = Input::Received(NodeName::new("tokyo"), &heartbeat);
         paris.step(input, &mut MemoryLog::default(), Now::default(), &mut Vec::new());
         assert!(is_one_change(&mut paris));
         paris.step(

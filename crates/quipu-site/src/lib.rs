@@ -42,12 +42,12 @@
 //!
 //! A **site** is a member of a cluster, with a name. A **incarnation** is one start of a site. A **change** is one numbered effect
 //! on a key, and a **frame** holds the changes between two commits. The **log** holds frames in the order in which the
-//! site learned them. A **report** says what a site has. A **snapshot** is the whole content.
+//! site learned them. A **heartbeat** says what a site has. A **snapshot** is the whole content.
 //!
 //! # Code map
 //! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the log, as the machine sees it.
 //! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
-//!   `values.rs`: values that only other sites have. `confirmed.rs`: what reports confirm.
+//!   `values.rs`: values that only other sites have. `confirmed.rs`: what heartbeats confirm.
 //! - `shared_log.rs`: frames through a log that all sites share, and sites that only read it.
 //! - `absence.rs`: members that are away. `clock.rs`: the site's time, if a host's clock is wrong.
 //! - `snapshots.rs`: saved, sent and received snapshots. `duties.rs`: periodic work. `members.rs`: names and addresses.

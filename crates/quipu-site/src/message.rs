@@ -11,8 +11,8 @@ use crate::tasks::Task;
 /// A message on a link. New kinds are added at the end, because the position is their number.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// A site's version and clocks. Each report follows a commit. It has the changes of others only once they are written.
-    Report {
+    /// A site's version and clocks. Each heartbeat follows a commit. It has the changes of others only once they are written.
+    Heartbeat {
         /// The incarnation that the site writes as.
         incarnation: ReplicaId,
         /// The encoded version.
@@ -22,7 +22,7 @@ pub enum Message<'a> {
         time: u64,
         /// The steady clock.
         sent: u64,
-        /// `sent` of the latest report that the site has received from the other end.
+        /// `sent` of the latest heartbeat that the site has received from the other end.
         arrived: u64,
     },
     /// A frame of the log.
@@ -96,14 +96,14 @@ pub enum Message<'a> {
     Read(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
     /// The other site's clocks, twice a second. Since format 6.
     Clock(Reading),
-    /// The other site has refused a snapshot, and still lacks a part of it. This goes with every report. Since format 6.
+    /// The other site has refused a snapshot, and still lacks a part of it. This goes with every heartbeat. Since format 6.
     Diverged(Divergence),
 }
 
 /// The state of a site that has refused a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
-    /// The steady clock, as in the report.
+    /// The steady clock, as in the heartbeat.
     pub(crate) sent: u64,
     /// True if no member can supply what the site lacks.
     pub(crate) needs_merge: bool,
@@ -116,7 +116,7 @@ pub struct Divergence {
 /// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Reports and what goes with them. They go first.
+    /// Heartbeats and what goes with them. They go first.
     Heartbeat = 0,
     /// Requests to homes, and all messages without a class of their own.
     Request = 1,
@@ -251,7 +251,10 @@ mod tests {
     fn the_first_byte_shows_the_kind_of_a_message() {
         let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
         for (message, class) in [
-            (Message::Report { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 }, Class::Heartbeat),
+            (
+                Message::Heartbeat { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 },
+                Class::Heartbeat,
+            ),
             (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),

@@ -48,7 +48,7 @@ pub struct Peer {
     /// A version of the site, and what it then had of our log. The rest is needed until all of this version is here.
     reached: Option<(VersionVector, u64)>,
     heard: u64,
-    /// The site's steady clock in the latest report that has arrived over this link.
+    /// The site's steady clock in the latest heartbeat that has arrived over this link.
     pub(crate) arrived: u64,
     /// The site's clock. The site has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
@@ -108,7 +108,7 @@ impl Peer {
         self.progress.version()
     }
 
-    /// Returns the wall clock at the site's latest report.
+    /// Returns the wall clock at the site's latest heartbeat.
     pub const fn heard(&self) -> u64 {
         self.heard
     }
@@ -118,7 +118,7 @@ impl Peer {
         self.reads
     }
 
-    /// Returns true if the link's latest [`Room`](crate::Input::Room) was not used, except for a report.
+    /// Returns true if the link's latest [`Room`](crate::Input::Room) was not used, except for a heartbeat.
     pub const fn is_idle(&self) -> bool {
         self.is_idle
     }
@@ -230,7 +230,7 @@ impl Site {
         }
     }
 
-    /// Sends this site's report and the frames that the peer lacks, or the next part of a snapshot.
+    /// Sends this site's heartbeat and the frames that the peer lacks, or the next part of a snapshot.
     pub(crate) fn send(
         &mut self,
         name: NodeName,
@@ -261,14 +261,14 @@ impl Site {
             out.push(Effect::Send(name, Message::Stuck.encode()));
         }
         let backlog = peer.backlog;
-        let report = Message::Report {
+        let heartbeat = Message::Heartbeat {
             incarnation: self.store.id(),
             version: Bytes::new(&version),
             time: self.store.now(),
             sent: now.steady,
             arrived: peer.arrived,
         };
-        out.push(Effect::Send(name, report.encode()));
+        out.push(Effect::Send(name, heartbeat.encode()));
         self.send_divergence(name, now, out);
         if !self.send_frames(name, room, log, now, out) {
             return Ok(());
@@ -377,12 +377,12 @@ impl Site {
     ) -> Result<(), Reason> {
         let damaged = || Reason { text: "a damaged message".to_owned(), is_for_both: false };
         match Message::decode(message).ok_or_else(damaged)? {
-            Message::Report { incarnation, version, time, sent, arrived } => {
+            Message::Heartbeat { incarnation, version, time, sent, arrived } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 self.hear_time(name, time, sent, arrived);
                 // A site takes back a time that is further ahead.
                 let time = time.min(now.wall.saturating_add(MAX_CLOCK_SKEW));
-                self.hear(name, &Report { incarnation, version, time, sent, arrived }, now, out);
+                self.hear(name, &Heartbeat { incarnation, version, time, sent, arrived }, now, out);
                 // Clients may wait for this. If the log lacks something, the next frames to send show it.
                 if let Some(peer) = self.peers.get_mut(&name)
                     && peer.progress.pass_known(log).is_ok()
@@ -443,30 +443,30 @@ impl Site {
         Ok(())
     }
 
-    /// Notes that a site counts as alive now, although a script at either end keeps its reports from arriving.
+    /// Notes that a site counts as alive now, although a script at either end keeps its heartbeats from arriving.
     pub fn note_alive(&mut self, name: NodeName) {
         if let Some(peer) = self.peers.get_mut(&name) {
             peer.heard = self.store.now();
         }
     }
 
-    fn hear(&mut self, name: NodeName, report: &Report, now: Now, out: &mut Vec<Effect>) {
-        self.note_report(name, report.incarnation, &report.version);
+    fn hear(&mut self, name: NodeName, heartbeat: &Heartbeat, now: Now, out: &mut Vec<Effect>) {
+        self.note_heartbeat(name, heartbeat.incarnation, &heartbeat.version);
         // Until all of the version is known here, a longer expiry that was set before this time may be missing.
-        let is_level = self.store.knows(&report.version);
-        let has_ours = self.at_start.as_ref().is_some_and(|at_start| report.version.includes(at_start));
+        let is_level = self.store.knows(&heartbeat.version);
+        let has_ours = self.at_start.as_ref().is_some_and(|at_start| heartbeat.version.includes(at_start));
         let wall = self.store.now();
         let is_loading = self.is_loading();
         let is_off = self.has_wrong_clock(name);
         let Some(peer) = self.peers.get_mut(&name) else { return };
-        peer.progress.has(report.incarnation, &report.version, report.arrived, now.steady);
-        // A report can be overtaken by a later one.
-        if peer.incarnation == Some(report.incarnation) && report.sent < peer.arrived {
+        peer.progress.has(heartbeat.incarnation, &heartbeat.version, heartbeat.arrived, now.steady);
+        // A heartbeat can be overtaken by a later one.
+        if peer.incarnation == Some(heartbeat.incarnation) && heartbeat.sent < peer.arrived {
             return;
         }
-        (peer.heard, peer.arrived, peer.incarnation) = (wall, report.sent, Some(report.incarnation));
+        (peer.heard, peer.arrived, peer.incarnation) = (wall, heartbeat.sent, Some(heartbeat.incarnation));
         if is_level {
-            (peer.time, peer.version) = (report.time, report.version.clone());
+            (peer.time, peer.version) = (heartbeat.time, heartbeat.version.clone());
             peer.was_level |= has_ours;
             if !is_loading {
                 out.push(Effect::Tell(name, if is_off { CLOCKS_DIFFER } else { IN_SYNC }.into()));
@@ -475,8 +475,8 @@ impl Site {
     }
 }
 
-/// A site's report about itself.
-struct Report {
+/// A site's heartbeat about itself.
+struct Heartbeat {
     incarnation: ReplicaId,
     version: VersionVector,
     time: u64,

@@ -8,8 +8,8 @@
 //!   them. If a link is cut, they arrive through a third site.
 //!
 //! A frame can therefore arrive before one that its author had seen. The receiver keeps it until the missing one arrives.
-//! Peers report regularly what they have, and which report they last received. Frames that a peer lacks although it has
-//! received a later report were lost, and are sent again. Duplicates are ignored.
+//! Peers report regularly what they have, and which heartbeat they last received. Frames that a peer lacks although it has
+//! received a later heartbeat were lost, and are sent again. Duplicates are ignored.
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::Frame;
@@ -48,9 +48,9 @@ pub(crate) struct Progress {
     heard: u64,
     /// The time at which frames were last sent.
     sent: u64,
-    /// Frames can only be lost if a report that was sent after this time has arrived.
+    /// Frames can only be lost if a heartbeat that was sent after this time has arrived.
     in_transit: u64,
-    /// The time of the latest report that has arrived at the peer.
+    /// The time of the latest heartbeat that has arrived at the peer.
     arrived: u64,
     /// The latest call of [`Progress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
@@ -58,7 +58,7 @@ pub(crate) struct Progress {
     lacked: Option<Lacked>,
 }
 
-/// The header of a frame in the log. Every report is compared with it, and a large frame would take long to read again.
+/// The header of a frame in the log. Every heartbeat is compared with it, and a large frame would take long to read again.
 #[derive(Clone, Debug)]
 struct Lacked {
     position: u64,
@@ -70,7 +70,7 @@ struct Lacked {
 
 impl Progress {
     /// Records the version that the peer reports at the time `now`, in milliseconds. `incarnation` is the id that it writes
-    /// as. `arrived` is the time of this site's latest report that had arrived there, or 0. The clock of this site
+    /// as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The clock of this site
     /// measures all times, and never goes back.
     pub(crate) fn has(&mut self, incarnation: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
         if self.incarnation != Some(incarnation) {
@@ -91,7 +91,7 @@ impl Progress {
         (self.own, self.others, self.on_the_way) = (self.known, self.known, 0);
     }
 
-    /// Notes that frames still wait in the link. Reports overtake them, and so do not show that they are lost.
+    /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not show that they are lost.
     pub(crate) const fn note_queued(&mut self, now: u64) {
         (self.sent, self.in_transit, self.heard) = (now, now, now);
     }
@@ -315,14 +315,14 @@ mod tests {
             peer.has(other, &nothing, arrived, now);
             sent(&mut peer, &mut log, me, now)
         };
-        // Reports that were sent after the frame arrive after it.
+        // Heartbeats that were sent after the frame arrive after it.
         let sent: usize = (1..600).map(|tenth| call(100 * tenth, 100)).sum();
         assert_eq!(sent, 1);
         assert_eq!(call(60_000, 59_900), 1);
     }
 
     #[test]
-    fn a_frame_that_reports_overtake_is_neither_sent_nor_read_again() {
+    fn a_frame_that_heartbeats_overtake_is_neither_sent_nor_read_again() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
         let (mut log, mut peer, nothing) =
             (Frames::new(me, 1), Progress::default(), VersionVector::default());

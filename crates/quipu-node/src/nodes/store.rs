@@ -196,7 +196,7 @@ impl StoreNode {
         effects.into_iter().filter_map(message).collect()
     }
 
-    /// Sends every peer the frames that it lacks, and in each round also a report. A message begins with the site's first
+    /// Sends every peer the frames that it lacks, and in each round also a heartbeat. A message begins with the site's first
     /// message on a link, because any message can be the first that arrives.
     fn send(&mut self, cx: &mut Cx<'_>, is_round: bool) {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));

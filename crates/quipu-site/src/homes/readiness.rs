@@ -2,10 +2,10 @@
 //!
 //! A home must know all earlier decisions. Other sites can have some that it lacks: after a power cut, a restore or a move by force.
 //!
-//! - **After a start, a home first gets what each linked site had** in its first report, however long that takes.
+//! - **After a start, a home first gets what each linked site had** in its first heartbeat, however long that takes.
 //! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then waits until all
 //!   of them are linked at once, or for an operator.
-//! - **It stops deciding whenever a report has changes of this site that it lacks.**
+//! - **It stops deciding whenever a heartbeat has changes of this site that it lacks.**
 //! - **After a move by force, it first gets what the linked sites have of other sites.**
 
 use std::collections::BTreeMap;
@@ -125,8 +125,8 @@ impl Site {
         self.store.take_forced();
     }
 
-    /// Notes the version in a site's report.
-    pub(crate) fn note_report(&mut self, name: NodeName, incarnation: ReplicaId, version: &VersionVector) {
+    /// Notes the version in a site's heartbeat.
+    pub(crate) fn note_heartbeat(&mut self, name: NodeName, incarnation: ReplicaId, version: &VersionVector) {
         let me = self.name();
         let missing = || version.iter().filter(|change| !self.store.knows_change(*change));
         let has_lost = missing().any(|(incarnation, _)| incarnation.node == me);

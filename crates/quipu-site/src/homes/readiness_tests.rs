@@ -66,20 +66,20 @@ impl Running {
         self.0.is_here(&self.0.place_of(b"k", true, true))
     }
 
-    /// Links a site, unless it is linked, and receives its report.
+    /// Links a site, unless it is linked, and receives its heartbeat.
     fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector) {
         let mut hello = self.0.hello(0, Vec::new());
         (hello.site, hello.incarnation) = (incarnation.node.to_string(), incarnation);
         self.0.link(&hello).unwrap();
         let version = wire::encode(version);
-        let report = Message::Report {
+        let heartbeat = Message::Heartbeat {
             incarnation,
             version: Bytes::new(&version),
             time: self.2,
             sent: self.2,
             arrived: 0,
         };
-        self.step(Input::Received(incarnation.node, &report.encode()));
+        self.step(Input::Received(incarnation.node, &heartbeat.encode()));
     }
 
     fn hear_of(&mut self, other: &Store) {
@@ -141,9 +141,9 @@ fn a_restored_home_waits_for_every_member_or_for_its_operator() {
     }
 }
 
-/// Oslo can have received lost decisions from tokyo since its report, and tokyo can have lost them.
+/// Oslo can have received lost decisions from tokyo since its heartbeat, and tokyo can have lost them.
 #[test]
-fn a_restored_home_does_not_rely_on_the_report_of_an_ended_link() {
+fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
     let (backup, _) = history(&["tokyo", "oslo"]);
     let mut paris = Running::start("paris", &backup, &[], true);
     paris.hear_of(&store("oslo", 1, &backup));

@@ -4,7 +4,7 @@ use super::*;
 use crate::snapshots::tests::site;
 use crate::{Input, MemoryLog};
 
-/// The site can have flushed before it received a frame. Its flush can arrive after its report, and then needs the frame.
+/// The site can have flushed before it received a frame. Its flush can arrive after its heartbeat, and then needs the frame.
 #[test]
 fn the_log_is_kept_until_all_that_a_site_had_is_here() {
     let (mut paris, mut tokyo, mut log) = (site("paris"), site("tokyo"), MemoryLog::default());
@@ -14,9 +14,9 @@ fn the_log_is_kept_until_all_that_a_site_had_is_here() {
     let frames: Vec<_> = tokyo.store.take_frames().collect();
     let version = wire::encode(&paris.store.version().joined(&tokyo.store.version()));
     let version = Bytes::new(&version);
-    let report =
-        Message::Report { incarnation: hello.incarnation, version, time: 1, sent: 1, arrived: 0 }.encode();
-    paris.step(Input::Received("tokyo".into(), &report), &mut log, Now::default(), &mut Vec::new());
+    let heartbeat =
+        Message::Heartbeat { incarnation: hello.incarnation, version, time: 1, sent: 1, arrived: 0 }.encode();
+    paris.step(Input::Received("tokyo".into(), &heartbeat), &mut log, Now::default(), &mut Vec::new());
     let needed = |paris: &mut Site| {
         let peer = paris.peers.get_mut(&NodeName::new("tokyo")).unwrap();
         (peer.known(), peer.needed(&paris.store))

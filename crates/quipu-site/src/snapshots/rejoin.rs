@@ -23,7 +23,7 @@ const MERGES: u8 = 6;
 /// Time for which a site must need a merge before it asks for one, in milliseconds. It hears of the other such sites meanwhile.
 const MERGE_DELAY: u64 = 1000;
 
-/// Time for which a [`Divergence`] is valid, in milliseconds of the reports of its sender.
+/// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
 const DIVERGENCE_TTL: u64 = 1000;
 
 /// The refusals of snapshots on one link.

@@ -19,7 +19,7 @@ pub(crate) enum Misdeed {
     MendsChecksums,
     /// The log is shortened although a member still needs it.
     DropsLog,
-    /// The other site never hears which of its reports have arrived, so that lost frames are not sent again.
+    /// The other site never hears which of its heartbeats have arrived, so that lost frames are not sent again.
     HidesArrivals,
     /// Frames of other sites are not passed on.
     DropsPassedOn,
@@ -47,12 +47,12 @@ impl Misdeed {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
     pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
-            (Self::HidesArrivals, Message::Report { incarnation, version, time, sent, .. }) => {
-                Some(Message::Report { incarnation, version, time, sent, arrived: 0 }.encode())
+            (Self::HidesArrivals, Message::Heartbeat { incarnation, version, time, sent, .. }) => {
+                Some(Message::Heartbeat { incarnation, version, time, sent, arrived: 0 }.encode())
             }
-            (Self::HidesStarts, Message::Report { version, time, sent, arrived, .. }) => {
+            (Self::HidesStarts, Message::Heartbeat { version, time, sent, arrived, .. }) => {
                 let incarnation = ReplicaId::new("any".into(), 1);
-                Some(Message::Report { incarnation, version, time, sent, arrived }.encode())
+                Some(Message::Heartbeat { incarnation, version, time, sent, arrived }.encode())
             }
             (Self::DropsPassedOn, Message::Frame(frame)) => {
                 let (header, _) = postcard::take_from_bytes::<Header>(frame).ok()?;
