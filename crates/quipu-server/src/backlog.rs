@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quipu_site::Log;
+use quipu_site::Wal;
 
 use crate::clock;
 use crate::server::Server;

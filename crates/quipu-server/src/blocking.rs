@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quipu_site::{Log, Outcome, Place, SEVERAL, Task};
+use quipu_site::{Outcome, Place, SEVERAL, Task, Wal};
 use quipu_store::{Command, Output, play};
 use serde_bytes::ByteBuf;
 

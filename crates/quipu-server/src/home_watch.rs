@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::mark_behind;
-use quipu_site::{HomeState, Log, Peer};
+use quipu_site::{HomeState, Peer, Wal};
 use quipu_store::{HOMES, Output, Replies, Reply, lean};
 
 use crate::acl::Occasion;

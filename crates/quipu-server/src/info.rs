@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use quipu_crdt::NodeName;
-use quipu_site::Log;
+use quipu_site::Wal;
 use quipu_store::{DATABASES, Output};
 
 use crate::buffers::Buffer;

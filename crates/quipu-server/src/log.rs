@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
-use quipu_site::{Entry, Log};
+use quipu_site::{Entry, Wal};
 use quipu_store::{Frame, keys_of, lean};
 
 use crate::disk::Disk;
@@ -143,7 +143,7 @@ impl FileLog {
     }
 }
 
-impl Log for FileLog {
+impl Wal for FileLog {
     fn begin(&self) -> u64 {
         self.files.first().copied().unwrap_or(0)
     }

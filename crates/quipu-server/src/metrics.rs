@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 
-use quipu_site::{Log, Peer};
+use quipu_site::{Peer, Wal};
 use quipu_store::Policy;
 
 use crate::footprint::used_memory;

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
-use quipu_site::Log;
+use quipu_site::Wal;
 use tokio::sync::Notify;
 
 use crate::buffers::Buffer;

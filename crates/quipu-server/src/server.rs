@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use quipu_site::{Effect, Input, Log, READERS, Refusal, Site, SnapshotStep};
+use quipu_site::{Effect, Input, READERS, Refusal, Site, SnapshotStep, Wal};
 use quipu_store::{Command, RESERVED};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
@@ -300,7 +300,7 @@ impl Server {
             Effect::Snapshot(SnapshotStep::End(position)) => {
                 self.log.disk().keep(Chore::EndSnapshot(position))
             }
-            Effect::DropLogBefore(position) => self.log.forget(position),
+            Effect::DropWalBefore(position) => self.log.forget(position),
             Effect::Confirmed => {
                 self.release();
                 self.confirmed.send_modify(|times| *times += 1);

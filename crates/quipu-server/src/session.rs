@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quipu_site::{Log, Task};
+use quipu_site::{Task, Wal};
 use quipu_store::{Command, Output, Script, wrong_number};
 use tokio::sync::mpsc::UnboundedReceiver;
 

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Log;
+use quipu_site::Wal;
 use quipu_site::data_dir::{File as _, Files as _};
 use quipu_store::Output;
 use tokio::io::AsyncReadExt;

@@ -252,7 +252,7 @@ impl Site {
             _ if is_new || written > now.wall.saturating_add(MAX_CLOCK_SKEW) => Trust::Doubtful,
             _ => Trust::Unconfirmed,
         };
-        // After a quick restart, the log shows that the clock has not jumped.
+        // After a quick restart, the WAL shows that the clock has not jumped.
         let is_verified =
             trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= MAX_CLOCK_SKEW;
         self.clock.unverified = Some(now).filter(|_| !is_verified);

@@ -1,4 +1,4 @@
-//! Periodic work: expiry, sums of earlier incarnations, the part of the log that is still needed, missing values and links.
+//! Periodic work: expiry, sums of earlier incarnations, the part of the WAL that is still needed, missing values and links.
 
 use std::num::NonZeroU64;
 
@@ -7,10 +7,10 @@ use quipu_store::OLDEST;
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::log::Log;
 use crate::message::Message;
 use crate::peer::Peer;
 use crate::site::{Effect, Now};
+use crate::wal::Wal;
 
 /// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because two sites could
 /// otherwise connect to each other at the same moment again and again.
@@ -20,28 +20,28 @@ const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
 const MAX_EXPIRED: usize = 250;
 
 impl Site {
-    pub(crate) fn tick(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn tick(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         self.store.set_time(now.wall);
         self.open_if_complete();
         if !self.is_loading() {
             self.introduce();
         }
-        self.commit(log, now);
+        self.commit(wal, now);
         if self.next_ask == 0 {
             // A frame can be stuck since the start.
-            self.free_stuck(log, now);
+            self.free_stuck(wal, now);
             self.next_ask = now.steady;
         }
-        self.save_if_due(log, now, out);
+        self.save_if_due(wal, now, out);
         let others = self.others();
         self.tend_clock(&others);
         self.tend_refusals(&others, now, out);
         if self.only_reads() {
-            return self.tend_reader(&others, log, now, out);
+            return self.tend_reader(&others, wal, now, out);
         }
         self.other_members.clone_from(&others);
         self.choose_format(&others);
-        self.drop_log(&others, now, out);
+        self.drop_wal(&others, now, out);
         self.fold(&others);
         self.prepare_flushes(&others);
         self.prepare_read();
@@ -85,8 +85,8 @@ impl Site {
         }
     }
 
-    /// Releases the log that no site needs and that a snapshot covers. The shared log keeps frames for the sites that use it.
-    fn drop_log(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
+    /// Releases the WAL that no site needs and that a snapshot covers. The shared log keeps frames for the sites that use it.
+    fn drop_wal(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
         let on_shared_log = self.members_on_shared_log();
         let is_known = |name: &NodeName| self.peers.contains_key(name) || on_shared_log.contains(name);
         let mut needed = if others.iter().all(is_known) { u64::MAX } else { 0 };
@@ -99,7 +99,7 @@ impl Site {
         if let Some(shared_log) = &mut self.shared_log {
             needed = needed.min(shared_log.needed(now.steady));
         }
-        out.push(Effect::DropLogBefore(needed.min(self.snapshots.newest())));
+        out.push(Effect::DropWalBefore(needed.min(self.snapshots.newest())));
     }
 
     /// Lets the store fold the steps of this site's earlier incarnations, once all members have them. A site without others could
@@ -195,20 +195,20 @@ impl Site {
 mod tests {
     use super::*;
     use crate::snapshots::tests::site;
-    use crate::{Input, MemoryLog};
+    use crate::{Input, MemoryWal};
     use quipu_crdt::wire;
     use quipu_store::{FORMAT, RESERVED, Replies, keys_of};
 
     #[test]
     fn an_expired_key_stays_until_all_members_know_its_expiry_and_have_passed_it() {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
         paris.store.set_time(1000);
         for args in [&[b"HSET", RESERVED, b"tokyo", b"there"][..], &[b"SET", b"k", b"v", b"PX", b"100"]] {
             paris.store.execute(args, &mut Replies::default());
         }
-        paris.commit(&mut log, Now::default());
+        paris.commit(&mut wal, Now::default());
         let mut expired_after = |version: &VersionVector, wall, time| {
             let now = Now { wall, steady: wall };
             let version = wire::encode(version);
@@ -217,7 +217,7 @@ mod tests {
                 Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: wall, arrived: 0 }
                     .encode();
             for input in [Input::Received(NodeName::new("tokyo"), &heartbeat), Input::Tick] {
-                paris.step(input, &mut log, now, &mut out);
+                paris.step(input, &mut wal, now, &mut out);
             }
             (paris.store.expired(0, wall).len(), paris.store.version())
         };
@@ -232,7 +232,7 @@ mod tests {
     /// Returns true if paris keeps a key that was written at 20 s and has expired, while oslo is away. `since` is the time since
     /// which tokyo has no link to oslo either, in seconds.
     fn keeps_for_oslo(since: Option<u64>) -> bool {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
         let hello = site("tokyo").hello(0, Vec::new());
         assert_eq!(paris.link(&hello), Ok(true));
         paris.store.write_format(FORMAT);
@@ -240,7 +240,7 @@ mod tests {
             let now = Now { wall: 1000 * seconds, steady: 1000 * seconds };
             paris.store.set_time(now.wall);
             paris.store.execute(args, &mut Replies::default());
-            paris.step(input, &mut log, now, &mut out);
+            paris.step(input, &mut wal, now, &mut out);
         };
         let members: [&[u8]; 6] = [b"HSET", RESERVED, b"tokyo", b"there", b"oslo", b"away"];
         run(&mut paris, 1, &members, Input::Tick);
@@ -270,12 +270,12 @@ mod tests {
     /// Otherwise the others may no longer remember what the site lacks, and could not apply the change.
     #[test]
     fn a_flush_is_one_change_once_the_site_is_level_with_all_members() {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
         paris.store.execute(&[b"HSET", RESERVED, b"tokyo", b"there"], &mut Replies::default());
         let mut is_one_change = |paris: &mut Site| {
-            paris.step(Input::Tick, &mut log, Now::default(), &mut out);
+            paris.step(Input::Tick, &mut wal, Now::default(), &mut out);
             paris.store.execute(&[b"SET", b"k", b"v"], &mut Replies::default());
-            paris.commit(&mut log, Now::default());
+            paris.commit(&mut wal, Now::default());
             paris.store.execute(&[b"FLUSHALL"], &mut Replies::default());
             let frame = paris.store.take_frames().next().unwrap();
             keys_of(&frame.bytes).1
@@ -291,11 +291,11 @@ mod tests {
             Message::Heartbeat { incarnation: hello.incarnation, version, time: 0, sent: 0, arrived: 0 }
                 .encode();
         let input = Input::Received(NodeName::new("tokyo"), &heartbeat);
-        paris.step(input, &mut MemoryLog::default(), Now::default(), &mut Vec::new());
+        paris.step(input, &mut MemoryWal::default(), Now::default(), &mut Vec::new());
         assert!(is_one_change(&mut paris));
         paris.step(
             Input::Unlinked("tokyo".into()),
-            &mut MemoryLog::default(),
+            &mut MemoryWal::default(),
             Now::default(),
             &mut Vec::new(),
         );

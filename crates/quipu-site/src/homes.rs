@@ -8,10 +8,10 @@ use quipu_crdt::NodeName;
 use quipu_store::Command;
 
 use crate::Site;
-use crate::log::Log;
 use crate::peer::MAX_CLOCK_SKEW;
 use crate::site::Now;
 use crate::tasks::Task;
+use crate::wal::Wal;
 pub use readiness::HomeState;
 pub(crate) use readiness::Readiness;
 
@@ -89,7 +89,7 @@ impl Site {
         }
     }
 
-    /// Moves the homes of this site, which stops, to the linked member that has most of its log. Returns the name of that site.
+    /// Moves the homes of this site, which stops, to the linked member that has most of its WAL. Returns the name of that site.
     pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
         let now = self.read_clock(now);
         self.take_over(now);
@@ -111,9 +111,9 @@ impl Site {
         Some(heir)
     }
 
-    /// Returns true if the site can pass its homes on although its log cannot be written: it may send all its frames.
-    pub fn can_move_unlogged(&self, log: &impl Log) -> bool {
-        self.is_marked() && self.decides() && !self.has_unsynced_trade(log)
+    /// Returns true if the site can pass its homes on although its WAL cannot be written: it may send all its frames.
+    pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
+        self.is_marked() && self.decides() && !self.has_unsynced_trade(wal)
     }
 
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
@@ -177,19 +177,19 @@ impl Site {
 mod tests {
     use super::*;
     use crate::snapshots::tests::site;
-    use crate::{Effect, Input, MemoryLog};
+    use crate::{Effect, Input, MemoryWal};
 
     /// Lets two linked sites exchange what they know.
-    fn exchange(sites: &mut [(Site, MemoryLog, Now); 2]) {
+    fn exchange(sites: &mut [(Site, MemoryWal, Now); 2]) {
         for from in [0, 1, 0, 1] {
-            let (site, log, now) = &mut sites[from];
+            let (site, wal, now) = &mut sites[from];
             let (me, other, mut out) = (site.name(), ["tokyo", "paris"][from], Vec::new());
-            site.step(Input::Tick, log, *now, &mut out);
-            site.step(Input::Room(other.into(), 1 << 20), log, *now, &mut out);
-            let (site, log, now) = &mut sites[1 - from];
+            site.step(Input::Tick, wal, *now, &mut out);
+            site.step(Input::Room(other.into(), 1 << 20), wal, *now, &mut out);
+            let (site, wal, now) = &mut sites[1 - from];
             for effect in out {
                 if let Effect::Send(_, message) = effect {
-                    site.step(Input::Received(me, &message), log, *now, &mut Vec::new());
+                    site.step(Input::Received(me, &message), wal, *now, &mut Vec::new());
                 }
             }
         }
@@ -199,7 +199,7 @@ mod tests {
     fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
         // The clock of tokyo is ahead, so it has to wait before it decides.
         let mut sites = [("paris", 10_000), ("tokyo", 13_000)]
-            .map(|(name, wall)| (site(name), MemoryLog::default(), Now { wall, steady: 10_000 }));
+            .map(|(name, wall)| (site(name), MemoryWal::default(), Now { wall, steady: 10_000 }));
         let hellos = [0, 1].map(|at| sites[at].0.hello(0, Vec::new()));
         assert_eq!((sites[0].0.link(&hellos[1]), sites[1].0.link(&hellos[0])), (Ok(true), Ok(true)));
         exchange(&mut sites);
@@ -216,11 +216,11 @@ mod tests {
 
     #[test]
     fn a_home_that_was_handed_over_before_a_start_does_not_change_the_clock() {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
         paris.store.set_time(10_000);
         paris.store.pass_home(b"", "paris", 10_000);
         let now = Now { wall: 60_000, steady: 1 };
-        paris.step(Input::Tick, &mut log, now, &mut out);
+        paris.step(Input::Tick, &mut wal, now, &mut out);
         assert_eq!((paris.store.lag(), paris.store.handed_over()), (0, None));
     }
 }

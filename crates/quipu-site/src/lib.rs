@@ -7,7 +7,7 @@
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
-//! use quipu_site::{Effect, Input, MemoryLog, Now, Opened, Settings, Site, CausalBuffer};
+//! use quipu_site::{Effect, Input, MemoryWal, Now, Opened, Settings, Site, CausalBuffer};
 //! use quipu_store::{FORMAT, Replies, Store};
 //!
 //! let site = |name: &str| {
@@ -29,23 +29,23 @@
 //!
 //! // Commands go straight to the store. The link then offers room, and the site says what to send.
 //! paris.store.execute(&[b"INCR", b"likes"], &mut Replies::default());
-//! let (mut logs, mut effects) = ([MemoryLog::default(), MemoryLog::default()], Vec::new());
-//! paris.step(Input::Room("tokyo".into(), 1 << 20), &mut logs[0], Now::default(), &mut effects);
+//! let (mut wals, mut effects) = ([MemoryWal::default(), MemoryWal::default()], Vec::new());
+//! paris.step(Input::Room("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
 //! for effect in effects {
 //!     if let Effect::Send(_, message) = effect {
 //!         let input = Input::Received("paris".into(), &message);
-//!         tokyo.step(input, &mut logs[1], Now::default(), &mut Vec::new());
+//!         tokyo.step(input, &mut wals[1], Now::default(), &mut Vec::new());
 //!     }
 //! }
 //! assert!(tokyo.store.has(b"likes"));
 //! ```
 //!
 //! A **site** is a member of a cluster, with a name. A **incarnation** is one start of a site. A **change** is one numbered effect
-//! on a key, and a **frame** holds the changes between two commits. The **log** holds frames in the order in which the
+//! on a key, and a **frame** holds the changes between two commits. The **WAL** holds frames in the order in which the
 //! site learned them. A **heartbeat** says what a site has. A **snapshot** is the whole content.
 //!
 //! # Code map
-//! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the log, as the machine sees it.
+//! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the WAL, as the machine sees it.
 //! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
 //!   `values.rs`: values that only other sites have. `confirmed.rs`: what heartbeats confirm.
 //! - `shared_log.rs`: frames through a log that all sites share, and sites that only read it.
@@ -63,7 +63,6 @@ mod confirmed;
 pub mod data_dir;
 mod duties;
 mod homes;
-mod log;
 mod members;
 mod message;
 mod peer;
@@ -77,10 +76,10 @@ mod tasks;
 mod trade;
 mod values;
 mod waiting;
+mod wal;
 
 pub use clock::{ClockState, Reading};
 pub use homes::{HomeState, Place, SEVERAL};
-pub use log::{Entry, Log, MemoryLog};
 pub use message::{Class, Divergence, Hello, Message};
 pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
@@ -90,3 +89,4 @@ pub use site::{
 };
 pub use tasks::{Guard, Task, begins_batch};
 pub use waiting::CausalBuffer;
+pub use wal::{Entry, MemoryWal, Wal};

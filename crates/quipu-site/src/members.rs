@@ -67,7 +67,7 @@ impl Site {
         }
         self.found(number);
         self.store.note_restored();
-        // After damage to the earlier log, the site would be one of the old cluster again, and nobody would send what it lacks.
+        // After damage to the earlier WAL, the site would be one of the old cluster again, and nobody would send what it lacks.
         self.snapshots.want();
     }
 
@@ -83,7 +83,7 @@ impl Site {
         }
     }
 
-    /// Removes a site from the members, so that the log is no longer kept for it. Returns false if it is none.
+    /// Removes a site from the members, so that the WAL is no longer kept for it. Returns false if it is none.
     ///
     /// # Errors
     /// The reason for which the site cannot be removed.

@@ -25,7 +25,7 @@ pub enum Message<'a> {
         /// `sent` of the latest heartbeat that the site has received from the other end.
         arrived: u64,
     },
-    /// A frame of the log.
+    /// A frame of the WAL.
     Frame(&'a Bytes),
     /// The beginning of a snapshot of the content.
     SnapshotHead(&'a Bytes),
@@ -109,7 +109,7 @@ pub struct Divergence {
     pub(crate) needs_merge: bool,
     /// True from the beginning of a merge until its result is saved.
     pub(crate) is_merging: bool,
-    /// True if the receiver should send another snapshot, unless its log has what the site lacks.
+    /// True if the receiver should send another snapshot, unless its WAL has what the site lacks.
     pub(crate) wants_snapshot: bool,
 }
 

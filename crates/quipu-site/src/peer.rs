@@ -9,16 +9,16 @@ use quipu_store::{Cursor, Frame, OLDEST, Store, lean};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::log::Log;
 use crate::message::{Hello, Message};
 use crate::progress::Progress;
 use crate::shared_log::ON_SHARED_LOG;
 use crate::site::{CLOCKS_DIFFER, Effect, IN_SYNC, Now, Reason};
 use crate::snapshots::Rejoin;
+use crate::wal::Wal;
 
 pub use backlog::Backlog;
 
-/// Time for which a site may lack changes that the log no longer has, before it receives all content again, in
+/// Time for which a site may lack changes that the WAL no longer has, before it receives all content again, in
 /// milliseconds. Another site could have the changes.
 const GAP: u64 = 2000;
 
@@ -41,11 +41,11 @@ pub struct Peer {
     reads: u8,
     /// The frames that the site has, and those that were sent to it.
     progress: Progress,
-    /// The first position of our log that the site may lack.
+    /// The first position of our WAL that the site may lack.
     pub(crate) known: u64,
-    /// The first position of our log that a `FLUSHALL` of the site can need, because its author may have lacked the frame.
+    /// The first position of our WAL that a `FLUSHALL` of the site can need, because its author may have lacked the frame.
     needed: u64,
-    /// A version of the site, and what it then had of our log. The rest is needed until all of this version is here.
+    /// A version of the site, and what it then had of our WAL. The rest is needed until all of this version is here.
     reached: Option<(VersionVector, u64)>,
     heard: u64,
     /// The site's steady clock in the latest heartbeat that has arrived over this link.
@@ -64,10 +64,10 @@ pub struct Peer {
     pub(crate) away: (u64, BTreeMap<NodeName, u64>),
     /// The snapshot that the site receives.
     pub(crate) sending: Sending,
-    /// The version of that copy, and the end of the log when it began. The site may lack much until it has all of this.
+    /// The version of that copy, and the end of the WAL when it began. The site may lack much until it has all of this.
     pub(crate) last_snapshot: VersionVector,
     snapshot_until: Option<u64>,
-    /// The time since which the site lacks changes that the log no longer has, or 0 if it needs a snapshot in any case.
+    /// The time since which the site lacks changes that the WAL no longer has, or 0 if it needs a snapshot in any case.
     gap: Option<u64>,
     /// The number of the latest message about read keys that the site was sent.
     read: u64,
@@ -98,7 +98,7 @@ impl Peer {
         self.is_linked && self.is_on_shared_log
     }
 
-    /// Returns the first position of the log that the site may lack.
+    /// Returns the first position of the WAL that the site may lack.
     pub const fn known(&self) -> u64 {
         self.known
     }
@@ -123,7 +123,7 @@ impl Peer {
         self.is_idle
     }
 
-    /// Returns the first position of the log that the site can need.
+    /// Returns the first position of the WAL that the site can need.
     pub(crate) fn needed(&mut self, store: &Store) -> u64 {
         let (version, known) =
             self.reached.get_or_insert_with(|| (self.progress.version().clone(), self.progress.known()));
@@ -235,16 +235,16 @@ impl Site {
         &mut self,
         name: NodeName,
         room: usize,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
-        self.commit(log, now);
-        let (version, may_ask) = (wire::encode(&self.confirmed(log)), self.may_ask_for_snapshot(name, now));
+        self.commit(wal, now);
+        let (version, may_ask) = (wire::encode(&self.confirmed(wal)), self.may_ask_for_snapshot(name, now));
         let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) else { return Ok(()) };
         if !matches!(peer.sending, Sending::Nothing) {
             if matches!(peer.sending, Sending::Wanted) {
-                peer.snapshot_until = Some(log.end());
+                peer.snapshot_until = Some(wal.end());
             }
             peer.is_idle = peer.backlog.has_data;
             return if peer.is_idle { Ok(()) } else { self.send_snapshot(name, room, out) };
@@ -270,33 +270,33 @@ impl Site {
         };
         out.push(Effect::Send(name, heartbeat.encode()));
         self.send_divergence(name, now, out);
-        if !self.send_frames(name, room, log, now, out) {
+        if !self.send_frames(name, room, wal, now, out) {
             return Ok(());
         }
         if !backlog.has_requests {
             self.send_read(name, out);
             self.send_requests(name, now, out);
         }
-        self.trade(log, now, out);
+        self.trade(wal, now, out);
         self.ask_for_pieces(name, out);
         Ok(())
     }
 
-    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the log cannot be read.
+    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if the WAL cannot be read.
     fn send_frames(
         &mut self,
         name: NodeName,
         room: usize,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let (me, sendable) = (self.name(), self.sendable(log));
+        let (me, sendable) = (self.name(), self.sendable(wal));
         let Some(peer) = self.peers.get_mut(&name) else { return true };
         let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
         if peer.is_on_shared_log {
             peer.is_idle = true;
-            if peer.progress.pass_known(log).is_ok() {
+            if peer.progress.pass_known(wal).is_ok() {
                 peer.note_known(out);
             }
             return true;
@@ -309,7 +309,7 @@ impl Site {
         let mut send = |frame: &Frame| {
             out.push(Effect::Send(name, Message::Frame(Bytes::new(&frame.bytes)).encode()));
         };
-        let Ok(size) = peer.progress.next(log, (me, sendable), now.steady, room, &mut send) else {
+        let Ok(size) = peer.progress.next(wal, (me, sendable), now.steady, room, &mut send) else {
             peer.is_idle = true;
             if has_snapshot && !self.is_loading() {
                 let problem = format!(
@@ -321,7 +321,7 @@ impl Site {
         };
         peer.is_idle = size == 0 && !peer.progress.is_reading();
         peer.note_known(out);
-        if self.has_gap(name, log, now) {
+        if self.has_gap(name, wal, now) {
             let problem = format!(
                 "{name} lacks changes that the log of {me} no longer has: it receives a full snapshot"
             );
@@ -350,16 +350,16 @@ impl Site {
         }
     }
 
-    /// Returns true if a site lacks changes that the log no longer has, and nobody else has sent them for a while. This
+    /// Returns true if a site lacks changes that the WAL no longer has, and nobody else has sent them for a while. This
     /// happens if the site was forgotten and returns, or if its directory is an old snapshot.
-    fn has_gap(&mut self, name: NodeName, log: &impl Log, now: Now) -> bool {
+    fn has_gap(&mut self, name: NodeName, wal: &impl Wal, now: Now) -> bool {
         let (is_loading, version) = (self.is_loading(), self.store.version());
         let Some(peer) = self.peers.get_mut(&name) else { return false };
         let has_snapshot = peer.progress.version().includes(&peer.last_snapshot);
         if is_loading && peer.gap == Some(0) {
             return false;
         }
-        if is_loading || !has_snapshot || !peer.progress.lacks_forgotten(log, &version) {
+        if is_loading || !has_snapshot || !peer.progress.lacks_forgotten(wal, &version) {
             peer.gap = None;
             return false;
         }
@@ -371,7 +371,7 @@ impl Site {
         &mut self,
         name: NodeName,
         message: &[u8],
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
@@ -383,14 +383,14 @@ impl Site {
                 // A site takes back a time that is further ahead.
                 let time = time.min(now.wall.saturating_add(MAX_CLOCK_SKEW));
                 self.hear(name, &Heartbeat { incarnation, version, time, sent, arrived }, now, out);
-                // Clients may wait for this. If the log lacks something, the next frames to send show it.
+                // Clients may wait for this. If the WAL lacks something, the next frames to send show it.
                 if let Some(peer) = self.peers.get_mut(&name)
-                    && peer.progress.pass_known(log).is_ok()
+                    && peer.progress.pass_known(wal).is_ok()
                 {
                     peer.note_known(out);
                 }
             }
-            Message::Frame(frame) => self.learn(frame.to_vec(), log, now)?,
+            Message::Frame(frame) => self.learn(frame.to_vec(), wal, now)?,
             Message::Away { time, members } => {
                 if let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.away.0 <= time) {
                     let members = members.into_iter().map(|(name, since)| (NodeName::new(name), since));
@@ -426,7 +426,7 @@ impl Site {
                 }
             }
             Message::Wants { stock, number, needed, more } => {
-                self.give_pieces(name, (stock, number, needed, more), log, now, out);
+                self.give_pieces(name, (stock, number, needed, more), wal, now, out);
             }
             Message::Gave { stock, number, version } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
@@ -436,7 +436,7 @@ impl Site {
             Message::SnapshotChunk(chunk) => self.receive_chunk(name, chunk).map_err(|_| damaged())?,
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| damaged())?;
-                self.receive_end(name, target, log, now, out)?;
+                self.receive_end(name, target, wal, now, out)?;
             }
         }
         self.open_if_complete();

@@ -1,7 +1,7 @@
 //! The selection of frames to send to each peer.
 //!
-//! Every site keeps a log: the frames that it made or received, in the order in which it learned them. This order is
-//! causal, so a site sends its log to each peer in order and leaves out what the peer has. Two rules apply:
+//! Every site keeps a WAL: the frames that it made or received, in the order in which it learned them. This order is
+//! causal, so a site sends its WAL to each peer in order and leaves out what the peer has. Two rules apply:
 //!
 //! - **A site's own frames go out at once**, to every peer.
 //! - **Frames of others are passed on only if the peer still lacks them after a while.** Normally their authors deliver
@@ -14,7 +14,7 @@
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 use quipu_store::Frame;
 
-use crate::log::{Entry, Log};
+use crate::wal::{Entry, Wal};
 
 /// Time that a peer has to get a frame from its author before others pass it on, in milliseconds.
 const PASS_ON_AFTER: u64 = 300;
@@ -58,7 +58,7 @@ pub(crate) struct Progress {
     lacked: Option<Lacked>,
 }
 
-/// The header of a frame in the log. Every heartbeat is compared with it, and a large frame would take long to read again.
+/// The header of a frame in the WAL. Every heartbeat is compared with it, and a large frame would take long to read again.
 #[derive(Clone, Debug)]
 struct Lacked {
     position: u64,
@@ -120,18 +120,18 @@ impl Progress {
     /// this site, whose own frames may be sent up to the position `until`. Returns the size of these frames.
     ///
     /// # Errors
-    /// [`Forgotten`] if the peer lacks a frame that the log no longer has.
+    /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
     pub(crate) fn next(
         &mut self,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         me: (NodeName, u64),
         now: u64,
         limit: usize,
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
-        let mut steps = self.pass_known(log)?;
+        let mut steps = self.pass_known(wal)?;
         let timeout = AGAIN_AFTER + self.on_the_way as u64 / BYTES_PER_MS;
-        if self.known == log.end() {
+        if self.known == wal.end() {
             self.heard = now;
         } else if now.saturating_sub(self.heard) >= timeout && self.arrived > self.in_transit {
             (self.own, self.others, self.on_the_way, self.heard) = (self.known, self.known, 0, now);
@@ -140,7 +140,7 @@ impl Progress {
         self.others = self.others.max(self.known);
         let mut size = 0;
         while size < limit && self.on_the_way + size < WINDOW {
-            let Some(frame) = self.next_frame(log, me, now, &mut steps)? else { break };
+            let Some(frame) = self.next_frame(wal, me, now, &mut steps)? else { break };
             size += frame.bytes.len();
             send(frame);
         }
@@ -162,12 +162,12 @@ impl Progress {
     /// Notes the frames that the peer has. Returns the number of frames that can still be read.
     ///
     /// # Errors
-    /// [`Forgotten`] if the peer lacks a frame that the log no longer has.
-    pub(crate) fn pass_known(&mut self, log: &mut impl Log) -> Result<usize, Forgotten> {
-        self.known = self.known.max(log.begin());
+    /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
+    pub(crate) fn pass_known(&mut self, wal: &mut impl Wal) -> Result<usize, Forgotten> {
+        self.known = self.known.max(wal.begin());
         let mut steps = STEPS;
         while steps > 0
-            && let Some(after) = self.after_known(log)?
+            && let Some(after) = self.after_known(wal)?
         {
             self.known = after;
             steps -= 1;
@@ -177,64 +177,64 @@ impl Progress {
 
     fn next_frame<'a>(
         &mut self,
-        log: &'a mut impl Log,
+        wal: &'a mut impl Wal,
         (me, until): (NodeName, u64),
         now: u64,
         steps: &mut usize,
     ) -> Result<Option<&'a Frame>, Forgotten> {
-        while self.others < log.end() && *steps > 0 {
+        while self.others < wal.end() && *steps > 0 {
             *steps -= 1;
-            let (at, Entry { frame, since, next }) = (self.others, log.read(self.others).ok_or(Forgotten)?);
+            let (at, Entry { frame, since, next }) = (self.others, wal.read(self.others).ok_or(Forgotten)?);
             let is_wanted = frame.incarnation.node != me && !self.has_frame(frame);
             if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER {
                 break;
             }
             self.others = next;
             if is_wanted {
-                return Ok(log.read(at).map(|entry| entry.frame));
+                return Ok(wal.read(at).map(|entry| entry.frame));
             }
         }
         while self.own < until && *steps > 0 {
             *steps -= 1;
-            let (at, Entry { frame, next, .. }) = (self.own, log.read(self.own).ok_or(Forgotten)?);
+            let (at, Entry { frame, next, .. }) = (self.own, wal.read(self.own).ok_or(Forgotten)?);
             self.own = next;
             if frame.incarnation.node == me && !self.has_frame(frame) {
-                return Ok(log.read(at).map(|entry| entry.frame));
+                return Ok(wal.read(at).map(|entry| entry.frame));
             }
         }
         Ok(None)
     }
 
     /// Returns the position after the frame at `known`, if the peer has that frame.
-    fn after_known(&mut self, log: &mut impl Log) -> Result<Option<u64>, Forgotten> {
+    fn after_known(&mut self, wal: &mut impl Wal) -> Result<Option<u64>, Forgotten> {
         let position = self.known;
-        if position >= log.end() {
+        if position >= wal.end() {
             return Ok(None);
         }
         if let Some(lacked) = self.lacked.as_ref().filter(|lacked| lacked.position == position) {
             return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
         }
-        let Entry { frame, next, .. } = log.read(position).ok_or(Forgotten)?;
+        let Entry { frame, next, .. } = wal.read(position).ok_or(Forgotten)?;
         if self.has_frame(frame) {
             return Ok(Some(next));
         }
-        // The log holds only valid frames.
+        // The WAL holds only valid frames.
         let mut needs = frame.seen().unwrap_or_default();
         needs.push((frame.incarnation, frame.first - 1));
         self.lacked = Some(Lacked { position, next, last: (frame.incarnation, frame.last), needs });
         Ok(None)
     }
 
-    /// True if the peer lacks a change from before the log's beginning. The peer cannot apply later changes until it
-    /// gets that one from another site. `version` is the version of everything up to the log's end.
-    pub(crate) fn lacks_forgotten(&self, log: &impl Log, version: &VersionVector) -> bool {
+    /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes until it
+    /// gets that one from another site. `version` is the version of everything up to the WAL's end.
+    pub(crate) fn lacks_forgotten(&self, wal: &impl Wal, version: &VersionVector) -> bool {
         if self.incarnation.is_none() {
             return false;
         }
-        if self.known >= log.end() {
+        if self.known >= wal.end() {
             return !self.version.includes(version);
         }
-        // The peer has all earlier frames of the log, so whatever else this frame builds on is older.
+        // The peer has all earlier frames of the WAL, so whatever else this frame builds on is older.
         self.lacked.as_ref().is_some_and(|Lacked { position, last, needs, .. }| {
             *position == self.known && self.lacks(last) && needs.iter().any(|change| self.lacks(change))
         })
@@ -249,7 +249,7 @@ impl Progress {
     }
 }
 
-/// A frame that a peer may lack cannot be read from the log.
+/// A frame that a peer may lack cannot be read from the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Forgotten;
 
@@ -259,14 +259,14 @@ mod tests {
 
     use super::*;
 
-    /// A log in memory, which counts how often it is read.
+    /// A WAL in memory, which counts how often it is read.
     struct Frames {
         frames: Vec<Frame>,
         reads: usize,
     }
 
     impl Frames {
-        /// Returns the log of a store with one frame for each number.
+        /// Returns the WAL of a store with one frame for each number.
         fn new(me: NodeName, count: usize) -> Self {
             let mut store = Store::new(ReplicaId::new(me, 1), 7);
             let mut frame = || {
@@ -277,7 +277,7 @@ mod tests {
         }
     }
 
-    impl Log for Frames {
+    impl Wal for Frames {
         fn begin(&self) -> u64 {
             0
         }
@@ -300,20 +300,20 @@ mod tests {
         }
     }
 
-    fn sent(peer: &mut Progress, log: &mut Frames, me: NodeName, now: u64) -> usize {
+    fn sent(peer: &mut Progress, wal: &mut Frames, me: NodeName, now: u64) -> usize {
         let mut sent = 0;
-        peer.next(log, (me, log.end()), now, usize::MAX, &mut |_| sent += 1).unwrap();
+        peer.next(wal, (me, wal.end()), now, usize::MAX, &mut |_| sent += 1).unwrap();
         sent
     }
 
     #[test]
     fn a_frame_is_sent_once_however_long_it_takes_and_again_if_it_was_lost() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut log = Frames::new(me, 1);
+        let mut wal = Frames::new(me, 1);
         let (mut peer, nothing) = (Progress::default(), VersionVector::default());
         let mut call = |now: u64, arrived: u64| {
             peer.has(other, &nothing, arrived, now);
-            sent(&mut peer, &mut log, me, now)
+            sent(&mut peer, &mut wal, me, now)
         };
         // Heartbeats that were sent after the frame arrive after it.
         let sent: usize = (1..600).map(|tenth| call(100 * tenth, 100)).sum();
@@ -324,42 +324,42 @@ mod tests {
     #[test]
     fn a_frame_that_heartbeats_overtake_is_neither_sent_nor_read_again() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let (mut log, mut peer, nothing) =
+        let (mut wal, mut peer, nothing) =
             (Frames::new(me, 1), Progress::default(), VersionVector::default());
         peer.has(other, &nothing, 0, 100);
-        assert_eq!(sent(&mut peer, &mut log, me, 100), 1);
-        log.reads = 0;
+        assert_eq!(sent(&mut peer, &mut wal, me, 100), 1);
+        wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
             peer.note_queued(now);
             peer.has(other, &nothing, now, now);
-            peer.pass_known(&mut log).unwrap();
+            peer.pass_known(&mut wal).unwrap();
         }
-        assert_eq!((sent(&mut peer, &mut log, me, 70_000), log.reads), (0, 0));
+        assert_eq!((sent(&mut peer, &mut wal, me, 70_000), wal.reads), (0, 0));
     }
 
     #[test]
-    fn a_long_log_is_read_in_parts_without_waiting_between_them() {
+    fn a_long_wal_is_read_in_parts_without_waiting_between_them() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut log = Frames::new(me, 3 * STEPS);
-        let last = log.frames[3 * STEPS - 1].clone();
+        let mut wal = Frames::new(me, 3 * STEPS);
+        let last = wal.frames[3 * STEPS - 1].clone();
         let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
         let mut peer = Progress::default();
         peer.has(other, &VersionVector::up_to(dot), 0, 1);
         let mut calls = 1;
-        while sent(&mut peer, &mut log, me, 1) > 0 || peer.is_reading() {
+        while sent(&mut peer, &mut wal, me, 1) > 0 || peer.is_reading() {
             calls += 1;
         }
-        assert_eq!((peer.known(), calls), (log.end(), 4));
-        assert!(log.reads < 4 * STEPS, "{} reads", log.reads);
+        assert_eq!((peer.known(), calls), (wal.end(), 4));
+        assert!(wal.reads < 4 * STEPS, "{} reads", wal.reads);
     }
 
     #[test]
-    fn a_slow_search_of_a_long_log_does_not_begin_again() {
+    fn a_slow_search_of_a_long_wal_does_not_begin_again() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let (mut log, mut peer) = (Frames::new(me, 20 * STEPS), Progress::default());
+        let (mut wal, mut peer) = (Frames::new(me, 20 * STEPS), Progress::default());
         let mut calls = (1..100).map(|call| {
             peer.has(other, &VersionVector::default(), 200 * call, 200 * call);
-            sent(&mut peer, &mut log, me, 200 * call)
+            sent(&mut peer, &mut wal, me, 200 * call)
         });
         assert!(calls.any(|sent| sent > 0));
     }
@@ -367,17 +367,17 @@ mod tests {
     #[test]
     fn after_a_new_connection_only_frames_that_the_peer_may_lack_are_read() {
         let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut log = Frames::new(me, 100);
-        let last = log.frames[89].clone();
+        let mut wal = Frames::new(me, 100);
+        let last = wal.frames[89].clone();
         let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
         let version = VersionVector::up_to(dot);
         let mut peer = Progress::default();
         peer.has(other, &version, 0, 1);
-        assert_eq!(sent(&mut peer, &mut log, me, 1), 10);
-        log.reads = 0;
+        assert_eq!(sent(&mut peer, &mut wal, me, 1), 10);
+        wal.reads = 0;
         peer.reconnect();
         peer.has(other, &version, 0, 2);
-        assert_eq!(sent(&mut peer, &mut log, me, 2), 10);
-        assert!(log.reads < 50, "{} reads", log.reads);
+        assert_eq!(sent(&mut peer, &mut wal, me, 2), 10);
+        assert!(wal.reads < 50, "{} reads", wal.reads);
     }
 }

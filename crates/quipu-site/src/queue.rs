@@ -9,9 +9,9 @@ use quipu_store::{Command, Replies, Reply, Wanted, lean, play};
 use serde_bytes::ByteBuf;
 
 use crate::Site;
-use crate::log::Log;
 use crate::site::{Effect, Now};
 use crate::tasks::{Task, error};
+use crate::wal::Wal;
 
 /// The waiting clients of a home.
 #[derive(Default)]
@@ -203,9 +203,9 @@ impl Site {
     }
 
     /// Serves the waiting clients for whom there are elements now.
-    pub fn serve_waiting(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         self.serve_ready(out);
-        self.commit_new_results(log, now);
+        self.commit_new_results(wal, now);
     }
 
     /// Does the same, and leaves the commit of the results to the caller.

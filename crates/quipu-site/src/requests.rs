@@ -25,10 +25,10 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::Home;
 
 use crate::Site;
-use crate::log::Log;
 use crate::queue::is_null;
 use crate::site::{Effect, Now};
 use crate::tasks::Task;
+use crate::wal::Wal;
 use inbox::Inbox;
 use orphans::Orphans;
 use outbox::Outbox;
@@ -99,9 +99,9 @@ pub(crate) struct Requests {
     recalled: u64,
     /// True if this site is about to stop, and executes nothing more for others.
     is_closed: bool,
-    /// True if frames wait until the log is durable.
+    /// True if frames wait until the WAL is durable.
     has_withheld: bool,
-    /// The end of the log after the latest result.
+    /// The end of the WAL after the latest result.
     decided: u64,
 }
 
@@ -231,9 +231,9 @@ impl Site {
         self.silence_of(site).is_some_and(|silence| silence < SILENCE)
     }
 
-    /// Returns true if results wait until the log has them.
-    pub fn has_unwritten_results(&self, log: &impl Log) -> bool {
-        self.requests.decided > 0 && self.requests.decided > log.durable() && !self.is_marked()
+    /// Returns true if results wait until the WAL has them.
+    pub fn has_unwritten_results(&self, wal: &impl Wal) -> bool {
+        self.requests.decided > 0 && self.requests.decided > wal.durable() && !self.is_marked()
     }
 
     /// Returns true if frames were not sent because of that, since the last call.
@@ -242,10 +242,10 @@ impl Site {
     }
 
     /// Returns the position up to which others may have this site's own frames. After a crash, a home must know its results.
-    pub(crate) fn sendable(&mut self, log: &impl Log) -> u64 {
-        let results = if self.has_unwritten_results(log) { log.durable() } else { log.end() };
-        let trade = if self.has_unsynced_trade(log) { log.synced() } else { log.end() };
-        self.requests.has_withheld |= results.min(trade) < log.end();
+    pub(crate) fn sendable(&mut self, wal: &impl Wal) -> u64 {
+        let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
+        let trade = if self.has_unsynced_trade(wal) { wal.synced() } else { wal.end() };
+        self.requests.has_withheld |= results.min(trade) < wal.end();
         results.min(trade)
     }
 
@@ -258,7 +258,7 @@ impl Site {
     }
 
     /// Executes the received requests, and ends the own ones that have a result.
-    pub(crate) fn serve_requests(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn serve_requests(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         self.take_over(now);
         if self.requests.incarnation != Some(self.store.id()) {
             self.end_earlier_incarnation(out);
@@ -268,14 +268,14 @@ impl Site {
                 self.end(*number, reply, out);
             }
         }
-        self.settle_orphans(log);
-        self.requests.positions.note(log.end(), now);
+        self.settle_orphans(wal);
+        self.requests.positions.note(wal.end(), now);
         self.follow_homes();
         if (self.store.has_ready() || self.queue.is_stalled() || self.has_received()) && !self.is_loading() {
             self.store.set_time(now.wall);
             // Those who wait come before new requests.
-            self.serve_waiting(log, now, out);
-            self.decide(log, now, out);
+            self.serve_waiting(wal, now, out);
+            self.decide(wal, now, out);
         }
     }
 

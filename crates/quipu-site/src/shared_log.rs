@@ -33,9 +33,9 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::log::Log;
 use crate::progress::Progress;
 use crate::site::{Effect, Now, Reason};
+use crate::wal::Wal;
 pub use engine::{Ask, Posted, Told};
 pub(crate) use heartbeats::HEARTBEATS;
 
@@ -102,7 +102,7 @@ pub(crate) struct SharedLog {
     is_snapshot_ahead: bool,
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
-    /// True if the shared log lacks changes that the log no longer has. Only a snapshot can bring them.
+    /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
     must_save: bool,
     saving: Option<Saving>,
     /// [`Store::flushes`] when the newest snapshot began. A new site could not apply the flushes since then.
@@ -116,7 +116,7 @@ pub(crate) struct SharedLog {
     covered: Option<(u64, u64)>,
     /// The next time at which the site does something by itself.
     next: u64,
-    /// The position of this site's log up to which the shared log has certainly kept everything, the next such position, and its time.
+    /// The position of this site's WAL up to which the shared log has certainly kept everything, the next such position, and its time.
     kept: (u64, u64, u64),
 }
 
@@ -190,12 +190,12 @@ impl SharedLog {
         self.stage == Stage::Open
     }
 
-    /// Returns the position of the site's log up to which the shared log has everything.
+    /// Returns the position of the site's WAL up to which the shared log has everything.
     pub(crate) const fn known(&self) -> u64 {
         self.progress.known()
     }
 
-    /// Returns the position of the site's log from which the shared log may need frames again.
+    /// Returns the position of the site's WAL from which the shared log may need frames again.
     pub(crate) fn needed(&mut self, now: u64) -> u64 {
         let (kept, next, since) = self.kept;
         if now >= since + SYNCED_AFTER {
@@ -270,7 +270,7 @@ impl SharedLog {
 }
 
 impl Site {
-    /// Returns the position of the log up to which the shared log has everything, if the site uses one that can be reached.
+    /// Returns the position of the WAL up to which the shared log has everything, if the site uses one that can be reached.
     pub fn known_to_shared_log(&self) -> Option<u64> {
         self.shared_log.as_ref().filter(|shared_log| shared_log.is_open()).map(SharedLog::known)
     }
@@ -279,7 +279,7 @@ impl Site {
     pub(crate) fn hear_shared_log(
         &mut self,
         told: Told<'_>,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -307,11 +307,11 @@ impl Site {
                     shared_log.append_all(content, VersionVector::default(), now, out)
                 });
             }
-            Told::Appended(position) => self.note_appended(position, log, now, out),
-            Told::Read(messages) => self.read_shared_log(messages, log, now, out),
-            Told::Part(part) => self.load(part, log, now, out),
-            Told::Saved => self.go_on_saving(log, now, out),
-            Told::Room => self.publish(log, now, out),
+            Told::Appended(position) => self.note_appended(position, wal, now, out),
+            Told::Read(messages) => self.read_shared_log(messages, wal, now, out),
+            Told::Part(part) => self.load(part, wal, now, out),
+            Told::Saved => self.go_on_saving(wal, now, out),
+            Told::Room => self.publish(wal, now, out),
             Told::Removed(position) => shared_log.note_removed(position),
         }
     }
@@ -321,7 +321,7 @@ impl Site {
     }
 
     /// Does the periodic work.
-    pub(crate) fn tend_shared_log(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn tend_shared_log(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let Some(shared_log) = &mut self.shared_log else { return };
         if shared_log.stage == Stage::Away && now.steady >= shared_log.next {
             shared_log.stage = Stage::Beginning;
@@ -332,8 +332,8 @@ impl Site {
         }
         self.check_gap(now, out);
         self.watch_absent();
-        self.publish(log, now, out);
-        self.save_to_shared_log(log, now, out);
+        self.publish(wal, now, out);
+        self.save_to_shared_log(wal, now, out);
     }
 
     /// Returns the beginning of a message's content. A site without a cluster names the one that it would found.
@@ -355,7 +355,7 @@ impl Site {
             .expect("a head can be encoded")
     }
 
-    fn note_appended(&mut self, position: u64, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    fn note_appended(&mut self, position: u64, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let Some(shared_log) = &mut self.shared_log else { return };
         shared_log.own = position;
         shared_log.outgoing.acknowledge(now.steady);
@@ -374,19 +374,19 @@ impl Site {
         }
         // Clients may wait for this.
         out.push(Effect::Confirmed);
-        self.publish(log, now, out);
+        self.publish(wal, now, out);
     }
 
     /// Appends the frames that the shared log lacks.
-    fn publish(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    fn publish(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let is_ready = |shared_log: &SharedLog| {
             shared_log.is_open() && shared_log.appending.is_none() && !shared_log.only_reads
         };
         if !self.shared_log.as_ref().is_some_and(is_ready) {
             return;
         }
-        self.commit(log, now);
-        let (me, until, version) = (self.name(), self.sendable(log), self.store.version());
+        self.commit(wal, now);
+        let (me, until, version) = (self.name(), self.sendable(wal), self.store.version());
         let Some(shared_log) = &mut self.shared_log else { return };
         let (mut frames, mut last) = (Vec::new(), VersionVector::default());
         let mut add = |frame: &Frame| {
@@ -395,8 +395,8 @@ impl Site {
             last.join(&up_to(frame));
         };
         let sent =
-            shared_log.progress.next(log, (me, until), now.steady, shared_log.outgoing.batch(), &mut add);
-        if sent.is_err() || shared_log.progress.lacks_forgotten(log, &version) {
+            shared_log.progress.next(wal, (me, until), now.steady, shared_log.outgoing.batch(), &mut add);
+        if sent.is_err() || shared_log.progress.lacks_forgotten(wal, &version) {
             shared_log.must_save = true;
         }
         let announces = shared_log.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
@@ -406,7 +406,7 @@ impl Site {
         }
     }
 
-    fn read_shared_log(&mut self, messages: &[Posted], log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    fn read_shared_log(&mut self, messages: &[Posted], wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         for posted in messages {
             let sum = crc32fast::hash(&posted.message);
             let Some(shared_log) = &mut self.shared_log else { return };
@@ -427,7 +427,7 @@ impl Site {
             }
             shared_log.heartbeats.note_site(posted.site, self.store.now());
             let Some(content) = shared_log.complete(posted, sum, now) else { continue };
-            if let Err(reason) = self.learn_all(&content, log, now) {
+            if let Err(reason) = self.learn_all(&content, wal, now) {
                 out.push(Effect::Tell(NodeName::new("log"), reason.text.into()));
                 // An operator must act.
                 self.with_shared_log(|shared_log| shared_log.end_session(now.steady + 10 * AGAIN.end));
@@ -441,7 +441,7 @@ impl Site {
     }
 
     /// Applies the frames of a message.
-    fn learn_all(&mut self, content: &[u8], log: &mut impl Log, now: Now) -> Result<(), Reason> {
+    fn learn_all(&mut self, content: &[u8], wal: &mut impl Wal, now: Now) -> Result<(), Reason> {
         let damaged = |_| Reason { text: "a damaged message".to_owned(), is_for_both: false };
         let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(damaged)?;
         self.check_cluster(head.cluster)?;
@@ -473,7 +473,7 @@ impl Site {
                 last.join(&up_to(&frame));
             }
             if !is_own {
-                self.learn(frame.bytes, log, now)?;
+                self.learn(frame.bytes, wal, now)?;
             }
         }
         self.with_shared_log(|shared_log| shared_log.saw(&last, now));

@@ -10,7 +10,6 @@ use quipu_store::{FrameError, Store};
 use crate::clock::Clock;
 use crate::confirmed::Confirmed;
 use crate::homes::Readiness;
-use crate::log::Log;
 use crate::peer::Peer;
 use crate::queue::Queue;
 use crate::requests::{Outcome, Requests};
@@ -20,6 +19,7 @@ use crate::tasks::Guard;
 use crate::trade::Trade;
 use crate::values::Asked;
 use crate::waiting::CausalBuffer;
+use crate::wal::Wal;
 
 /// One site of a replicated store.
 ///
@@ -75,7 +75,7 @@ pub struct Settings {
     pub peers: Vec<String>,
     /// The number of the cluster that the site founds if its directory is empty. Without one it joins the cluster of `peers`.
     pub cluster: Option<std::num::NonZeroU64>,
-    /// Minimum growth of the log after which a snapshot of the content is saved.
+    /// Minimum growth of the WAL after which a snapshot of the content is saved.
     pub snapshot_after: u64,
     /// Minimum time between the beginnings of two saved snapshots, in milliseconds. A snapshot can fail if the disk is full.
     pub snapshot_every: u64,
@@ -89,9 +89,9 @@ pub struct Settings {
 pub struct Opened {
     /// The store, which writes as a new incarnation.
     pub store: Store,
-    /// Frames of the log that still wait for others.
+    /// Frames of the WAL that still wait for others.
     pub waiting: CausalBuffer,
-    /// The position up to which the newest snapshot covers the log.
+    /// The position up to which the newest snapshot covers the WAL.
     pub last_snapshot: u64,
 }
 
@@ -139,9 +139,9 @@ pub enum Effect {
     Answer(u64, Outcome),
     /// Save a part of a snapshot of the content.
     Snapshot(SnapshotStep),
-    /// Every member has the log before this position, and a snapshot covers it.
-    DropLogBefore(u64),
-    /// Some site has confirmed more of the log.
+    /// Every member has the WAL before this position, and a snapshot covers it.
+    DropWalBefore(u64),
+    /// Some site has confirmed more of the WAL.
     Confirmed,
     /// Deliver a message that a client published at another site.
     Publish {
@@ -171,7 +171,7 @@ pub enum SnapshotStep {
     Begin,
     /// Append a record.
     Part(Vec<u8>),
-    /// Complete the snapshot. It covers the log before this position.
+    /// Complete the snapshot. It covers the WAL before this position.
     End(u64),
 }
 
@@ -195,7 +195,7 @@ pub enum Refusal {
 
 impl Site {
     /// Creates the machine after its directory was read. `seed` is a secret random number. Step [`Input::Tick`] before the first
-    /// client: changes can still wait for it, if the log has a `FLUSHALL` whose author lacked what the snapshot has.
+    /// client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author lacked what the snapshot has.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
         let Opened { store, waiting, last_snapshot } = directory;
         let version = store.version();
@@ -280,7 +280,7 @@ impl Site {
         self.peers.iter().map(|(name, peer)| (*name, peer))
     }
 
-    /// Makes the site save a snapshot as soon as it may, however short its log is.
+    /// Makes the site save a snapshot as soon as it may, however short its WAL is.
     pub const fn request_snapshot(&mut self) {
         self.snapshots.want();
     }
@@ -290,26 +290,26 @@ impl Site {
         self.other_members.iter().copied().filter(|name| !self.peers.contains_key(name))
     }
 
-    /// Appends the changes since the last commit to the log, as one frame.
-    pub fn commit(&mut self, log: &mut impl Log, now: Now) {
+    /// Appends the changes since the last commit to the WAL, as one frame.
+    pub fn commit(&mut self, wal: &mut impl Wal, now: Now) {
         for frame in self.store.take_frames() {
-            log.append(frame, now.steady);
+            wal.append(frame, now.steady);
         }
-        self.note_trade(log);
+        self.note_trade(wal);
     }
 
     /// Takes an event, and adds its effects to `out`.
-    pub fn step(&mut self, input: Input<'_>, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub fn step(&mut self, input: Input<'_>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let now = self.read_clock(now);
         let (name, result) = match input {
             Input::Tick => {
-                self.tick(log, now, out);
-                self.serve_requests(log, now, out);
-                self.trade(log, now, out);
-                self.tend_shared_log(log, now, out);
+                self.tick(wal, now, out);
+                self.serve_requests(wal, now, out);
+                self.trade(wal, now, out);
+                self.tend_shared_log(wal, now, out);
                 return self.end_requests(now, out);
             }
-            Input::SnapshotRoom => return self.save_chunk(log, now, out),
+            Input::SnapshotRoom => return self.save_chunk(wal, now, out),
             Input::SnapshotSaved(position, size) => return self.snapshots.end(position, size),
             Input::Full(is_full) => {
                 if !self.is_loading() {
@@ -319,19 +319,19 @@ impl Site {
             }
             Input::Unlinked(name) => return self.unlink(name),
             Input::SharedLog(told) => {
-                self.hear_shared_log(told, log, now, out);
-                self.serve_requests(log, now, out);
-                return self.trade(log, now, out);
+                self.hear_shared_log(told, wal, now, out);
+                self.serve_requests(wal, now, out);
+                return self.trade(wal, now, out);
             }
             Input::Received(name, message) => {
-                let result = self.receive(name, message, log, now, out);
-                self.serve_requests(log, now, out);
-                self.trade(log, now, out);
+                let result = self.receive(name, message, wal, now, out);
+                self.serve_requests(wal, now, out);
+                self.trade(wal, now, out);
                 (name, result)
             }
             Input::Room(name, room) => {
                 self.send_clock(name, out);
-                (name, self.send(name, room, log, now, out))
+                (name, self.send(name, room, wal, now, out))
             }
         };
         if let Err(reason) = result {
@@ -339,29 +339,29 @@ impl Site {
         }
     }
 
-    /// Receives a frame of another site. It goes to the log at once, after this site's own changes so far.
-    pub(crate) fn learn(&mut self, frame: Vec<u8>, log: &mut impl Log, now: Now) -> Result<(), FrameError> {
+    /// Receives a frame of another site. It goes to the WAL at once, after this site's own changes so far.
+    pub(crate) fn learn(&mut self, frame: Vec<u8>, wal: &mut impl Wal, now: Now) -> Result<(), FrameError> {
         let was_stuck = self.waiting.stuck().is_some();
         for frame in self.waiting.receive(&mut self.store, frame)? {
-            log.append(frame, now.steady);
+            wal.append(frame, now.steady);
         }
         if !was_stuck {
-            self.free_stuck(log, now);
+            self.free_stuck(wal, now);
         }
         Ok(())
     }
 
-    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The log has them, because
+    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has them, because
     /// the author of a flush lacked them.
-    pub(crate) fn free_stuck(&mut self, log: &mut impl Log, now: Now) {
+    pub(crate) fn free_stuck(&mut self, wal: &mut impl Wal, now: Now) {
         if self.waiting.stuck().is_some() {
-            self.commit(log, now);
+            self.commit(wal, now);
         }
         while let Some(flush) = self.waiting.stuck() {
             let is_unseen = self.store.is_unseen(&flush.bytes);
-            let (mut unseen, mut position) = (Vec::new(), log.begin());
-            while position < log.end()
-                && let Some(entry) = log.read(position)
+            let (mut unseen, mut position) = (Vec::new(), wal.begin());
+            while position < wal.end()
+                && let Some(entry) = wal.read(position)
             {
                 position = entry.next;
                 unseen.extend(is_unseen(entry.frame).then(|| entry.frame.clone()));
@@ -373,12 +373,12 @@ impl Site {
             }
             // One of the waiting frames behind the flush can be another one.
             for frame in learned {
-                log.append(frame, now.steady);
+                wal.append(frame, now.steady);
             }
         }
     }
 
-    /// Replaces the store with a snapshot from another site, and applies the own log to it. Its content is valid from the
+    /// Replaces the store with a snapshot from another site, and applies the own WAL to it. Its content is valid from the
     /// version `target` on. Keeps the old store and returns false if the new one lacks something, unless the two may be
     /// merged.
     pub(crate) fn replace_store(
@@ -386,16 +386,16 @@ impl Site {
         mut store: Store,
         target: VersionVector,
         may_merge: bool,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
     ) -> bool {
-        self.commit(log, now);
-        let (mut waiting, mut position, end) = (CausalBuffer::default(), log.begin(), log.end());
+        self.commit(wal, now);
+        let (mut waiting, mut position, end) = (CausalBuffer::default(), wal.begin(), wal.end());
         while position < end
-            && let Some(entry) = log.read(position)
+            && let Some(entry) = wal.read(position)
         {
             position = entry.next;
-            // The log holds only valid frames.
+            // The WAL holds only valid frames.
             let _ = waiting.replay(&mut store, entry.frame.bytes.clone());
         }
         // The shared log has what a site that only reads lacks for a moment.
@@ -436,16 +436,16 @@ mod tests {
     use quipu_store::Replies;
 
     use super::*;
-    use crate::MemoryLog;
+    use crate::MemoryWal;
     use crate::snapshots::tests::site;
 
     #[test]
-    fn several_flushes_in_a_row_are_applied_with_the_log() {
-        let (mut paris, mut tokyo, mut log) = (site("paris"), site("tokyo"), MemoryLog::default());
+    fn several_flushes_in_a_row_are_applied_with_the_wal() {
+        let (mut paris, mut tokyo, mut wal) = (site("paris"), site("tokyo"), MemoryWal::default());
         paris.store.allow_flush(true);
         // Nothing is remembered in memory.
         tokyo.store.limit_recent(0);
-        tokyo.commit(&mut log, Now::default());
+        tokyo.commit(&mut wal, Now::default());
         let mut frames = Vec::new();
         for command in ["SET", "FLUSHALL", "SET", "FLUSHALL"] {
             let args: &[&[u8]] = if command == "SET" { &[b"SET", b"k", b"v"] } else { &[b"FLUSHALL"] };
@@ -453,7 +453,7 @@ mod tests {
             frames.extend(paris.store.take_frames());
         }
         for frame in frames.into_iter().rev() {
-            tokyo.learn(frame.bytes, &mut log, Now::default()).unwrap();
+            tokyo.learn(frame.bytes, &mut wal, Now::default()).unwrap();
         }
         assert!(tokyo.waiting.is_empty());
         assert!(tokyo.store.has(b"tokyo0") && !tokyo.store.has(b"paris0") && !tokyo.store.has(b"k"));

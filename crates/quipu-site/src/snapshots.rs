@@ -1,4 +1,4 @@
-//! Snapshots of the content. A site saves one in its data directory, sends one to a site that lacks more than the log has, and
+//! Snapshots of the content. A site saves one in its data directory, sends one to a site that lacks more than the WAL has, and
 //! receives one itself.
 
 mod rejoin;
@@ -8,14 +8,14 @@ use quipu_store::{Cursor, FrameError, LoadedSnapshot, RESERVED, Store};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::log::Log;
 use crate::message::Message;
 use crate::peer::Sending;
 use crate::site::{Effect, Now, Reason, SnapshotStep};
+use crate::wal::Wal;
 
 pub(crate) use rejoin::Rejoin;
 
-/// The snapshots in the data directory. Each is named after the position up to which it covers the log.
+/// The snapshots in the data directory. Each is named after the position up to which it covers the WAL.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     /// The unfinished snapshot, and the place at which its next chunk begins.
@@ -28,7 +28,7 @@ pub(crate) struct Snapshots {
     size: u64,
     /// The first snapshot of content that came from another site. The directory needs it to be complete.
     awaited: Option<u64>,
-    /// True if a snapshot must begin although the log is short.
+    /// True if a snapshot must begin although the WAL is short.
     is_wanted: bool,
     /// The time from which the next snapshot may begin.
     next: u64,
@@ -47,12 +47,12 @@ impl Snapshots {
         Self { newest, ..Self::default() }
     }
 
-    /// Returns the position up to which the newest snapshot covers the log.
+    /// Returns the position up to which the newest snapshot covers the WAL.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Asks for a snapshot, so that a start does not depend on the log so far.
+    /// Asks for a snapshot, so that a start does not depend on the WAL so far.
     pub(crate) const fn want(&mut self) {
         self.is_wanted = true;
     }
@@ -71,7 +71,7 @@ impl Snapshots {
         self.awaited = Some(u64::MAX);
     }
 
-    /// Returns true if a snapshot must begin. The log may become as large as the snapshot, so that copies of much content are rare.
+    /// Returns true if a snapshot must begin. The WAL may become as large as the snapshot, so that copies of much content are rare.
     /// After a flush there is little content, and a snapshot frees the disk.
     fn is_due(&self, end: u64, flushes: u64, least: u64, now: Now) -> bool {
         let growth = end - self.newest.min(end);
@@ -96,27 +96,27 @@ impl Site {
 
     /// Saves a snapshot if it is time. Content from another site has changes that this one has not received yet. A start could not
     /// tell them from others, so that content is saved once they have arrived.
-    pub(crate) fn save_if_due(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn save_if_due(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
         if is_valid
-            && self.snapshots.is_due(log.end(), self.store.flushes(), self.settings.snapshot_after, now)
+            && self.snapshots.is_due(wal.end(), self.store.flushes(), self.settings.snapshot_after, now)
         {
-            self.begin_to_save(log, now, out);
+            self.begin_to_save(wal, now, out);
         }
     }
 
-    fn begin_to_save(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        if !self.merge_own_content(log, now, out) {
+    fn begin_to_save(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+        if !self.merge_own_content(wal, now, out) {
             return;
         }
-        self.commit(log, now);
-        if self.snapshots.awaited.is_some() && self.snapshots.ended >= Some(log.end()) && !self.only_reads() {
+        self.commit(wal, now);
+        if self.snapshots.awaited.is_some() && self.snapshots.ended >= Some(wal.end()) && !self.only_reads() {
             // A snapshot is known by its position, so the end of this one could not be told from that of the previous one.
             let (name, address) = (self.name(), self.settings.address.clone());
             self.call(&[b"HSET", RESERVED, name.as_str().as_bytes(), address.as_bytes()]);
-            self.commit(log, now);
+            self.commit(wal, now);
         }
-        let position = log.end();
+        let position = wal.end();
         out.push(Effect::Snapshot(SnapshotStep::Begin));
         out.push(Effect::Snapshot(SnapshotStep::Part(self.store.snapshot_head())));
         (self.snapshots.unfinished, self.snapshots.begun) =
@@ -129,11 +129,11 @@ impl Site {
     }
 
     /// Saves the next chunk of the unfinished snapshot.
-    pub(crate) fn save_chunk(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn save_chunk(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let Some((position, from)) = self.snapshots.unfinished else { return };
-        self.commit(log, now);
+        self.commit(wal, now);
         if self.snapshots.flushes != self.store.flushes() {
-            return self.begin_to_save(log, now, out);
+            return self.begin_to_save(wal, now, out);
         }
         let (chunk, next) = self.store.snapshot_chunk(from, self.settings.chunk);
         out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
@@ -156,7 +156,7 @@ impl Site {
         let from = match peer.sending {
             Sending::Nothing => return Ok(()),
             Sending::Wanted => {
-                // The log is kept as before: the site may refuse the snapshot, and then needs other frames of the log.
+                // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames of the WAL.
                 peer.last_snapshot = self.store.version();
                 let head = self.store.snapshot_head();
                 out.push(Effect::Send(name, Message::SnapshotHead(Bytes::new(&head)).encode()));
@@ -203,13 +203,13 @@ impl Site {
         &mut self,
         name: NodeName,
         target: VersionVector,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
         let snapshot = self.peers.get_mut(&name).and_then(|peer| peer.receiving.take());
         let Some(snapshot) = snapshot else { return Ok(()) };
-        self.accept_snapshot(name, (*snapshot, target), log, now, out)
+        self.accept_snapshot(name, (*snapshot, target), wal, now, out)
     }
 
     /// Replaces the content with a snapshot. The directory must have it before clients see it. Returns false if the snapshot lacks something.
@@ -217,14 +217,14 @@ impl Site {
         &mut self,
         snapshot: Store,
         target: VersionVector,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let is_used = self.replace_store(snapshot, target, false, log, now);
+        let is_used = self.replace_store(snapshot, target, false, wal, now);
         if is_used {
             self.snapshots.replace();
-            self.save_if_due(log, now, out);
+            self.save_if_due(wal, now, out);
         }
         is_used
     }
@@ -245,8 +245,8 @@ pub(crate) mod tests {
 
     use quipu_store::{FORMAT, Frame, Replies, Store};
 
-    use crate::log::Entry;
-    use crate::{CausalBuffer, Effect, Input, MemoryLog, Message, Now, Opened, Settings, Site};
+    use crate::wal::Entry;
+    use crate::{CausalBuffer, Effect, Input, MemoryWal, Message, Now, Opened, Settings, Site};
 
     use super::*;
 
@@ -270,8 +270,8 @@ pub(crate) mod tests {
 
     #[test]
     fn exchanged_databases_are_not_a_member() {
-        let (mut paris, mut log) = (site("paris"), MemoryLog::default());
-        paris.step(Input::Tick, &mut log, Now::default(), &mut Vec::new());
+        let (mut paris, mut wal) = (site("paris"), MemoryWal::default());
+        paris.step(Input::Tick, &mut wal, Now::default(), &mut Vec::new());
         let members = paris.members();
         paris.store.execute(&[b"SWAPDB", b"0", b"1"], &mut Replies::default());
         assert!(paris.store.select(1).is_ok() && paris.store.has(b"paris0"));
@@ -282,18 +282,18 @@ pub(crate) mod tests {
     /// After a flush the keys are in other positions, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_begins_again_after_a_flush() {
-        let (mut paris, mut log, oslo) = (site("paris"), MemoryLog::default(), NodeName::new("oslo"));
+        let (mut paris, mut wal, oslo) = (site("paris"), MemoryWal::default(), NodeName::new("oslo"));
         let mut hello = site("oslo").hello(0, Vec::new());
         hello.cluster = 0;
         assert_eq!(paris.link(&hello), Ok(true));
-        paris.step(Input::Tick, &mut log, Now::default(), &mut Vec::new());
+        paris.step(Input::Tick, &mut wal, Now::default(), &mut Vec::new());
         let (mut snapshot, mut heads, mut is_complete) = (None::<Store>, 0, false);
         while !is_complete {
             if snapshot.as_ref().is_some_and(|snapshot| snapshot.has(b"paris3")) && heads == 1 {
                 paris.store.execute(&[b"FLUSHALL"], &mut Replies::default());
             }
             let mut out = Vec::new();
-            paris.step(Input::Room(oslo, 100), &mut log, Now::default(), &mut out);
+            paris.step(Input::Room(oslo, 100), &mut wal, Now::default(), &mut out);
             for effect in out {
                 let Effect::Send(_, message) = effect else { continue };
                 match Message::decode(&message) {
@@ -314,18 +314,18 @@ pub(crate) mod tests {
     /// The keys of the new store are in another order, so the rest of the snapshot would not be the missing part.
     #[test]
     fn a_snapshot_ends_when_the_store_that_it_comes_from_is_replaced() {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
         let (tokyo, oslo) = (site("tokyo"), NodeName::new("oslo"));
         let mut hello = site("oslo").hello(0, Vec::new());
         hello.cluster = 0;
         assert_eq!(paris.link(&hello), Ok(true));
-        let mut room = |paris: &mut Site, log: &mut MemoryLog| {
+        let mut room = |paris: &mut Site, wal: &mut MemoryWal| {
             out.clear();
-            paris.step(Input::Room(oslo, 100), log, Now::default(), &mut out);
+            paris.step(Input::Room(oslo, 100), wal, Now::default(), &mut out);
             out.pop()
         };
-        assert!(matches!(room(&mut paris, &mut log), Some(Effect::Send(..))));
-        assert!(matches!(room(&mut paris, &mut log), Some(Effect::Send(..))));
+        assert!(matches!(room(&mut paris, &mut wal), Some(Effect::Send(..))));
+        assert!(matches!(room(&mut paris, &mut wal), Some(Effect::Send(..))));
         // Another site fills this one.
         let mut hello = site("tokyo").hello(0, Vec::new());
         hello.cluster = 1;
@@ -339,32 +339,32 @@ pub(crate) mod tests {
             Message::SnapshotEnd(Bytes::new(&version)),
         ] {
             let input = Input::Received(NodeName::new("tokyo"), &message.encode());
-            paris.step(input, &mut log, Now::default(), &mut Vec::new());
+            paris.step(input, &mut wal, Now::default(), &mut Vec::new());
         }
         assert!(paris.is_loading());
-        // The site has the snapshot, and what only its own log had.
+        // The site has the snapshot, and what only its own WAL had.
         assert!(paris.store.has(b"tokyo0") && paris.store.has(b"paris0"));
-        assert!(matches!(room(&mut paris, &mut log), Some(Effect::Unlink(name, _)) if name == oslo));
+        assert!(matches!(room(&mut paris, &mut wal), Some(Effect::Unlink(name, _)) if name == oslo));
     }
 
     #[test]
-    fn a_received_snapshot_is_saved_at_a_new_position_although_the_log_has_not_grown() {
-        let (mut paris, mut log, mut out) = (site("paris"), MemoryLog::default(), Vec::new());
-        paris.commit(&mut log, Now::default());
-        let before = log.end();
-        paris.step(Input::SnapshotSaved(before, Some(1)), &mut log, Now::default(), &mut out);
+    fn a_received_snapshot_is_saved_at_a_new_position_although_the_wal_has_not_grown() {
+        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
+        paris.commit(&mut wal, Now::default());
+        let before = wal.end();
+        paris.step(Input::SnapshotSaved(before, Some(1)), &mut wal, Now::default(), &mut out);
         let tokyo = site("tokyo").store;
         let mut snapshot =
             Store::restore(ReplicaId::new(paris.name(), 2), 7, &tokyo.snapshot_head()).unwrap();
         snapshot.add_chunk(&tokyo.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
-        assert!(paris.use_snapshot(snapshot, tokyo.version(), &mut log, Now::default(), &mut out));
+        assert!(paris.use_snapshot(snapshot, tokyo.version(), &mut wal, Now::default(), &mut out));
         assert!(paris.snapshots.begun > Some(before));
     }
 
-    /// A log of which one frame cannot be read.
-    struct Damaged(MemoryLog, u64);
+    /// A WAL of which one frame cannot be read.
+    struct Damaged(MemoryWal, u64);
 
-    impl Log for Damaged {
+    impl Wal for Damaged {
         fn begin(&self) -> u64 {
             self.0.begin()
         }
@@ -384,15 +384,15 @@ pub(crate) mod tests {
 
     /// The other site can have everything already.
     #[test]
-    fn a_site_whose_log_cannot_be_read_sends_all_content_once_and_goes_on() {
+    fn a_site_whose_wal_cannot_be_read_sends_all_content_once_and_goes_on() {
         for has_all in [false, true] {
-            let log = |damaged| Damaged(MemoryLog::default(), damaged);
-            let mut sites = [(site("paris"), log(0)), (site("tokyo"), log(u64::MAX))];
+            let wal = |damaged| Damaged(MemoryWal::default(), damaged);
+            let mut sites = [(site("paris"), wal(0)), (site("tokyo"), wal(u64::MAX))];
             if has_all {
                 for frame in sites[0].0.store.take_frames().collect::<Vec<_>>() {
                     sites[0].1.append(frame.clone(), 0);
-                    let (tokyo, log) = &mut sites[1];
-                    tokyo.learn(frame.bytes, log, Now::default()).unwrap();
+                    let (tokyo, wal) = &mut sites[1];
+                    tokyo.learn(frame.bytes, wal, Now::default()).unwrap();
                 }
             }
             send_to_each_other(sites, !has_all);
@@ -412,16 +412,16 @@ pub(crate) mod tests {
             // A site can have room again before it hears from the other one.
             for at in [0, 0, 1] {
                 let (now, mut out) = (Now { wall: 1000 * round, steady: 1000 * round }, Vec::new());
-                let ((site, log), other) = (&mut sites[at], ["tokyo", "paris"][at]);
-                site.step(Input::Tick, log, now, &mut out);
-                site.step(Input::Room(other.into(), 10_000), log, now, &mut out);
+                let ((site, wal), other) = (&mut sites[at], ["tokyo", "paris"][at]);
+                site.step(Input::Tick, wal, now, &mut out);
+                site.step(Input::Room(other.into(), 10_000), wal, now, &mut out);
                 for effect in out {
                     assert!(!matches!(effect, Effect::Unlink(..)), "{effect:?}");
                     if let Effect::Send(_, message) = effect {
                         snapshots +=
                             u32::from(matches!(Message::decode(&message), Some(Message::SnapshotHead(_))));
-                        let ((site, log), name) = (&mut sites[1 - at], ["paris", "tokyo"][at]);
-                        site.step(Input::Received(name.into(), &message), log, now, &mut Vec::new());
+                        let ((site, wal), name) = (&mut sites[1 - at], ["paris", "tokyo"][at]);
+                        site.step(Input::Received(name.into(), &message), wal, now, &mut Vec::new());
                     }
                 }
             }

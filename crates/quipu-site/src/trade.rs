@@ -15,10 +15,10 @@ use quipu_store::{Output, Recording};
 use serde_bytes::Bytes;
 
 use crate::Site;
-use crate::log::Log;
 use crate::message::Message;
 use crate::peer::{AWAY, Peer};
 use crate::site::{Effect, Now};
+use crate::wal::Wal;
 
 /// Time without an answer after which a site counts as unreachable, in milliseconds.
 const SILENCE: u64 = 2000;
@@ -32,7 +32,7 @@ pub(crate) struct Trade {
     /// The latest questions about each stock, by stored name.
     rounds: BTreeMap<Vec<u8>, Round>,
     last: u64,
-    /// The end of the log after the latest sale or gift.
+    /// The end of the WAL after the latest sale or gift.
     traded: u64,
 }
 
@@ -64,15 +64,15 @@ impl Site {
         !self.trade.rounds.is_empty()
     }
 
-    /// Returns true if the log has sales or gifts that are not on disk.
-    pub fn has_unsynced_trade(&self, log: &impl Log) -> bool {
-        self.trade.traded > 0 && self.trade.traded > log.synced()
+    /// Returns true if the WAL has sales or gifts that are not on disk.
+    pub fn has_unsynced_trade(&self, wal: &impl Wal) -> bool {
+        self.trade.traded > 0 && self.trade.traded > wal.synced()
     }
 
-    /// Notes that everything which was sold or given away is in the log.
-    pub(crate) fn note_trade(&mut self, log: &impl Log) {
+    /// Notes that everything which was sold or given away is in the WAL.
+    pub(crate) fn note_trade(&mut self, wal: &impl Wal) {
         if self.store.take_traded() {
-            self.trade.traded = log.end();
+            self.trade.traded = wal.end();
         }
     }
 
@@ -89,7 +89,7 @@ impl Site {
     }
 
     /// Refuses the buyers for whom there are too few pieces, and begins the next round for the others.
-    pub(crate) fn trade(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn trade(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let mut has_decided = false;
         for (name, round) in std::mem::take(&mut self.trade.rounds) {
             let buyers = self.buyers(&name);
@@ -124,7 +124,7 @@ impl Site {
             self.trade.rounds.insert(name, next);
         }
         if has_decided {
-            self.commit_results(log, now);
+            self.commit_results(wal, now);
         }
     }
 
@@ -144,7 +144,7 @@ impl Site {
         &mut self,
         site: NodeName,
         (name, number, needed, more): (&[u8], u64, i64, i64),
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -155,7 +155,7 @@ impl Site {
         let keeps = !self.buyers(name).is_empty() && self.name() < site;
         let count = here.min(needed.saturating_add(more.min((here - needed).max(0) / 2)));
         if count > 0 && !keeps && self.store.give_stock(name, count, site.as_str()) {
-            self.commit(log, now);
+            self.commit(wal, now);
         }
         let version = wire::encode(&self.store.frontier());
         let message = Message::Gave { stock: Bytes::new(name), number, version: Bytes::new(&version) };
@@ -220,33 +220,33 @@ mod tests {
     use super::*;
     use crate::confirmed::tests::Unwritten;
     use crate::snapshots::tests::site;
-    use crate::{Input, MemoryLog};
+    use crate::{Input, MemoryWal};
 
     #[test]
     fn a_gift_is_not_sent_before_it_is_on_disk() {
-        let (mut paris, mut log, mut out) = (site("paris"), Unwritten(MemoryLog::default(), 0), Vec::new());
+        let (mut paris, mut wal, mut out) = (site("paris"), Unwritten(MemoryWal::default(), 0), Vec::new());
         assert_eq!(paris.link(&site("tokyo").hello(0, Vec::new())), Ok(true));
         paris.store.write_format(FORMAT);
         paris.store.set_directories(vec![7]);
         paris.store.execute(&[b"QUIPU.STOCK", b"ADD", b"tickets", b"5"], &mut Replies::default());
-        paris.step(Input::Tick, &mut log, Now::default(), &mut out);
-        log.1 = log.end();
-        paris.give_pieces("tokyo".into(), (b"tickets", 1, 2, 0), &mut log, Now::default(), &mut out);
+        paris.step(Input::Tick, &mut wal, Now::default(), &mut out);
+        wal.1 = wal.end();
+        paris.give_pieces("tokyo".into(), (b"tickets", 1, 2, 0), &mut wal, Now::default(), &mut out);
         assert_eq!(paris.store.stock(b"tickets").here, 3);
-        assert!(paris.sendable(&log) < log.end());
-        log.1 = log.end();
-        assert_eq!(paris.sendable(&log), log.end());
+        assert!(paris.sendable(&wal) < wal.end());
+        wal.1 = wal.end();
+        assert_eq!(paris.sendable(&wal), wal.end());
     }
 
     /// Otherwise a buyer could be refused although a third site has just given pieces to the one that answers.
     #[test]
     fn an_answer_comes_after_all_gifts_that_the_site_has_received() {
-        let (mut paris, mut tokyo, mut log) = (site("paris"), site("tokyo"), MemoryLog::default());
+        let (mut paris, mut tokyo, mut wal) = (site("paris"), site("tokyo"), MemoryWal::default());
         for frame in tokyo.store.take_frames().collect::<Vec<_>>() {
-            paris.learn(frame.bytes, &mut log, Now::default()).unwrap();
+            paris.learn(frame.bytes, &mut wal, Now::default()).unwrap();
         }
         let mut out = Vec::new();
-        paris.give_pieces("oslo".into(), (b"tickets", 1, 5, 0), &mut log, Now::default(), &mut out);
+        paris.give_pieces("oslo".into(), (b"tickets", 1, 5, 0), &mut wal, Now::default(), &mut out);
         let Some(Effect::Send(_, message)) = out.pop() else { panic!("no answer") };
         let Some(Message::Gave { version, .. }) = Message::decode(&message) else {
             panic!("another message")

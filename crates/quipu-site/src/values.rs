@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
     use crate::shared_log::SharedLog;
-    use crate::{Input, MemoryLog, snapshots::tests::site};
+    use crate::{Input, MemoryWal, snapshots::tests::site};
 
     /// Creates a site that lacks a value which a process of paris has made.
     fn lacking(name: &str) -> Site {
@@ -118,7 +118,7 @@ mod tests {
         reader.shared_log = Some(SharedLog::new(true));
         let mut asks = |steady| {
             let mut out = Vec::new();
-            reader.step(Input::Tick, &mut MemoryLog::default(), Now { wall: 0, steady }, &mut out);
+            reader.step(Input::Tick, &mut MemoryWal::default(), Now { wall: 0, steady }, &mut out);
             out.contains(&Effect::Send("paris".into(), Message::Lacks(Bytes::new(b"k")).encode()))
         };
         assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(&mut asks), [false, false, true]);
@@ -126,9 +126,9 @@ mod tests {
 
     #[test]
     fn a_value_that_no_member_has_does_not_stay_missing() {
-        let (mut paris, mut log) = (lacking("paris"), MemoryLog::default());
+        let (mut paris, mut wal) = (lacking("paris"), MemoryWal::default());
         let mut misses = |steady| {
-            paris.step(Input::Tick, &mut log, Now { wall: 0, steady }, &mut Vec::new());
+            paris.step(Input::Tick, &mut wal, Now { wall: 0, steady }, &mut Vec::new());
             !paris.store.missing().is_empty()
         };
         assert_eq!([0, LOST - 1, LOST].map(&mut misses), [true, true, false]);

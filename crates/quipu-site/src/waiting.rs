@@ -17,7 +17,7 @@ pub struct CausalBuffer {
 
 impl CausalBuffer {
     /// Applies a frame to the store, and then all waiting frames that it unblocks. Returns the frames that belong in the
-    /// log, in order: the applied ones, and the store's own changes from before and between them.
+    /// WAL, in order: the applied ones, and the store's own changes from before and between them.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
@@ -74,7 +74,7 @@ impl CausalBuffer {
         learned
     }
 
-    /// Does the same with a frame that the log already has. The store's own changes remain in the store.
+    /// Does the same with a frame that the WAL already has. The store's own changes remain in the store.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.

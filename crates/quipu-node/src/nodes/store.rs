@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_site::{CausalBuffer, Effect, Hello, Input, Log, MemoryLog, Now, Opened, Peer, Settings, Site};
+use quipu_site::{CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, Wal};
 use quipu_store::{FORMAT, Frame, Replies, Reply as Answer, Store};
 
 use super::settings::Settings as NodeSettings;
@@ -41,7 +41,7 @@ pub(super) enum Serves {
 pub struct StoreNode {
     serves: Serves,
     site: Site,
-    log: MemoryLog,
+    wal: MemoryWal,
     /// Number of frames that were passed to the disk.
     persisted: usize,
     peers: Vec<Other>,
@@ -63,8 +63,8 @@ impl StoreNode {
         Self {
             serves,
             // The name is known from `Event::Start` on, which comes first.
-            site: open(ReplicaId::new(NodeName::new(""), 0), 0, &mut MemoryLog::default(), Vec::new()),
-            log: MemoryLog::default(),
+            site: open(ReplicaId::new(NodeName::new(""), 0), 0, &mut MemoryWal::default(), Vec::new()),
+            wal: MemoryWal::default(),
             persisted: 0,
             peers: Vec::new(),
             rounds: 0,
@@ -76,8 +76,8 @@ impl StoreNode {
     fn start(&mut self, cx: &mut Cx<'_>, recovered: Vec<Record>) {
         let incarnation = if self.lacks_incarnation { 0 } else { cx.boot() };
         let me = ReplicaId::new(NodeName::new(cx.me().as_str()), incarnation);
-        self.site = open(me, cx.boot(), &mut self.log, recovered);
-        self.persisted = self.log.frames.len();
+        self.site = open(me, cx.boot(), &mut self.wal, recovered);
+        self.persisted = self.wal.frames.len();
         let other =
             |id: &NodeId| Other { id: id.clone(), name: NodeName::new(id.as_str()), incarnation: None };
         self.peers = cx.peers().map(other).collect();
@@ -159,15 +159,15 @@ impl StoreNode {
         cx.reply(from, reply);
     }
 
-    /// Appends this node's changes to the log and makes them durable.
+    /// Appends this node's changes to the WAL and makes them durable.
     fn record(&mut self, cx: &mut Cx<'_>) {
-        self.site.commit(&mut self.log, clocks(cx));
+        self.site.commit(&mut self.wal, clocks(cx));
         self.persist(cx);
     }
 
-    /// Makes new frames of the log durable, and soon offers them to the other nodes.
+    /// Makes new frames of the WAL durable, and soon offers them to the other nodes.
     fn persist(&mut self, cx: &mut Cx<'_>) {
-        let new = &self.log.frames[self.persisted..];
+        let new = &self.wal.frames[self.persisted..];
         if new.is_empty() {
             return;
         }
@@ -176,7 +176,7 @@ impl StoreNode {
                 cx.persist(Record(frame.bytes.clone()));
             }
         }
-        self.persisted = self.log.frames.len();
+        self.persisted = self.wal.frames.len();
         if !self.flushes {
             self.flushes = true;
             cx.set_timer(FLUSH, Timer::Flush(0));
@@ -186,11 +186,11 @@ impl StoreNode {
     /// Passes an event to the site, and returns the messages that it sends.
     fn pass(&mut self, cx: &mut Cx<'_>, input: Input<'_>) -> Vec<Vec<u8>> {
         let mut effects = Vec::new();
-        self.site.step(input, &mut self.log, clocks(cx), &mut effects);
+        self.site.step(input, &mut self.wal, clocks(cx), &mut effects);
         self.persist(cx);
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message),
-            // All nodes know each other, and the log is kept forever.
+            // All nodes know each other, and the WAL is kept forever.
             _ => None,
         };
         effects.into_iter().filter_map(message).collect()
@@ -233,14 +233,14 @@ impl StoreNode {
 }
 
 /// Creates the site from the frames of its earlier incarnations.
-fn open(me: ReplicaId, seed: u64, log: &mut MemoryLog, recovered: Vec<Record>) -> Site {
+fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -> Site {
     let (mut store, mut waiting) = (Store::new(me, seed), CausalBuffer::default());
     for record in recovered {
         // Ignore damaged records. Peers may still have their content.
         if let Ok(frame) = Frame::from_bytes(record.0)
             && waiting.replay(&mut store, frame.bytes.clone()).is_ok()
         {
-            log.append(frame, 0);
+            wal.append(frame, 0);
         }
     }
     let settings = Settings {

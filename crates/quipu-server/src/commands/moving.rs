@@ -116,7 +116,7 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
 pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    use quipu_site::Log;
+    use quipu_site::Wal;
     if server.site.only_reads() {
         server.find_upstream();
         let is_up = server.site.known_to_shared_log().is_some();

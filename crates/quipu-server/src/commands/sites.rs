@@ -1,7 +1,7 @@
 //! Commands about the sites of the cluster.
 
 use quipu_crdt::wire;
-use quipu_site::Log;
+use quipu_site::Wal;
 use quipu_store::Output;
 
 use super::{NOT_INTEGER, integer};

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Log;
+use quipu_site::Wal;
 use quipu_store::lean;
 use tokio::time::sleep;
 

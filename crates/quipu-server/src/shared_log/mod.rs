@@ -23,7 +23,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_nats::Subject;
-use quipu_site::{Ask, IN_SYNC, Input, Log, ON_SHARED_LOG, Told};
+use quipu_site::{Ask, IN_SYNC, Input, ON_SHARED_LOG, Told, Wal};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 

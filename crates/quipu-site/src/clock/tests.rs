@@ -6,7 +6,7 @@ use quipu_store::{FORMAT, OLDEST, Replies, Reply, Store};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::{CLOCKS_DIFFER, CausalBuffer, Input, Log as _, MemoryLog, Opened, Settings, SnapshotStep};
+use crate::{CLOCKS_DIFFER, CausalBuffer, Input, MemoryWal, Opened, Settings, SnapshotStep, Wal as _};
 
 const HOUR: i64 = 3_600_000;
 
@@ -28,7 +28,7 @@ struct Cluster {
 
 struct Host {
     site: Site,
-    log: MemoryLog,
+    wal: MemoryWal,
     format: u8,
     /// The errors of the wall clock and of the steady one.
     lead: i64,
@@ -39,12 +39,12 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-fn open(at: usize, incarnation: u64, format: u8, wall: u64, log: &mut MemoryLog) -> Site {
+fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: &mut MemoryWal) -> Site {
     let (mut store, mut waiting) =
         (Store::new(ReplicaId::new(name(at), incarnation), 7), CausalBuffer::default());
-    let mut position = log.begin();
-    while position < log.end() {
-        let entry = log.read(position).unwrap();
+    let mut position = wal.begin();
+    while position < wal.end() {
+        let entry = wal.read(position).unwrap();
         position = entry.next;
         waiting.replay(&mut store, entry.frame.bytes.clone()).unwrap();
     }
@@ -69,21 +69,21 @@ impl Cluster {
     }
 
     fn join(&mut self, lead: i64, format: u8) {
-        let (at, mut log) = (self.hosts.len(), MemoryLog::default());
-        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), &mut log);
-        self.hosts.push(Host { site, log, format, lead, steady_lead: 0 });
+        let (at, mut wal) = (self.hosts.len(), MemoryWal::default());
+        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), &mut wal);
+        self.hosts.push(Host { site, wal, format, lead, steady_lead: 0 });
         self.read(at);
         self.link(at);
         self.pass(2000);
         assert!(!self.hosts[at].site.is_loading());
     }
 
-    /// Starts a site again from its log, without links. Only the founder's log is complete.
+    /// Starts a site again from its WAL, without links. Only the founder's WAL is complete.
     fn restart(&mut self, at: usize, lead: i64) {
         self.unlink(at);
         let (incarnation, wall) = (self.now, (BEGIN + self.now).saturating_add_signed(lead));
         let host = &mut self.hosts[at];
-        (host.site, host.lead) = (open(at, incarnation, host.format, wall, &mut host.log), lead);
+        (host.site, host.lead) = (open(at, incarnation, host.format, wall, &mut host.wal), lead);
         self.read(at);
     }
 
@@ -116,7 +116,7 @@ impl Cluster {
 
     fn step(&mut self, at: usize, input: Input<'_>) {
         let (now, host, mut out) = (self.clocks(at), &mut self.hosts[at], Vec::new());
-        host.site.step(input, &mut host.log, now, &mut out);
+        host.site.step(input, &mut host.wal, now, &mut out);
         for effect in out {
             match effect {
                 Effect::Send(to, message) => {
@@ -259,7 +259,7 @@ fn a_site_does_not_wait_after_a_quick_restart_nor_for_long() {
 }
 
 #[test]
-fn of_two_unconfirmed_times_the_earlier_wins_unless_the_log_refutes_it() {
+fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
     for (lead, trust) in [(HOUR, Trust::Unconfirmed), (-HOUR, Trust::Doubtful)] {
         let mut cluster = Cluster::of(&[0, 0]);
         cluster.restart(0, lead);

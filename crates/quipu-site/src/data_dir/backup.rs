@@ -35,7 +35,7 @@ fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::R
     let listing = Listing { snapshot: found.snapshot, logs, ..must };
     let mut size = 0;
     let snapshot = listing.snapshot.map(|snapshot| file_name("copy", snapshot));
-    // The snapshot of the content needs the log up to its end, so that comes later.
+    // The snapshot of the content needs the WAL up to its end, so that comes later.
     for name in snapshot.into_iter().chain(listing.logs.iter().map(|log| file_name("log", *log))) {
         let (source, target) = (from.open(&name)?, to.create(&name)?);
         let (mut at, mut part) = (0, vec![0; 16 * PART]);

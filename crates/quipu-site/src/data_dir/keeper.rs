@@ -1,4 +1,4 @@
-//! Everything in the directory but the log: snapshots of the content, the list of files, and the removal of old ones.
+//! Everything in the directory but the WAL: snapshots of the content, the list of files, and the removal of old ones.
 
 use std::io;
 
@@ -9,7 +9,7 @@ use super::{File, Files};
 /// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
-/// Keeps a directory complete and small, beside the [`Writer`](super::Writer) of its log.
+/// Keeps a directory complete and small, beside the [`Writer`](super::Writer) of its WAL.
 pub struct Keeper<F: Files> {
     files: F,
     listing: Listing,
@@ -20,7 +20,7 @@ pub struct Keeper<F: Files> {
 }
 
 impl<F: Files> Keeper<F> {
-    /// Continues with a directory whose newest snapshot covers the log before this position.
+    /// Continues with a directory whose newest snapshot covers the WAL before this position.
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
         let lacks_snapshot =
             snapshot.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_snapshot);
@@ -32,7 +32,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Notes that the log builds on content that is lost, until a snapshot is complete.
+    /// Notes that the WAL builds on content that is lost, until a snapshot is complete.
     pub(super) fn lose_snapshot(&mut self) {
         self.listing.lacks_snapshot = true;
     }
@@ -45,7 +45,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Appends a part to the snapshot. A snapshot that cannot be written is given up, and the log still has everything.
+    /// Appends a part to the snapshot. A snapshot that cannot be written is given up, and the WAL still has everything.
     pub fn add_part(&mut self, part: &[u8]) {
         if let Some((file, size)) = &mut self.snapshot {
             let record = record(part);
@@ -56,7 +56,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Completes the snapshot, which covers the log before `position`, and deletes older ones. The log must be synced up to the
+    /// Completes the snapshot, which covers the WAL before `position`, and deletes older ones. The WAL must be synced up to the
     /// position at which the last part was made: the snapshot can hold changes from before it. Returns the snapshot's size, or
     /// `None` if it was given up.
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
@@ -87,7 +87,7 @@ impl<F: Files> Keeper<F> {
         let _ = self.files.remove(UNFINISHED);
     }
 
-    /// Notes what must be there: these files of the log, which is synced up to this position. Then deletes older files.
+    /// Notes what must be there: these files of the WAL, which is synced up to this position. Then deletes older files.
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.

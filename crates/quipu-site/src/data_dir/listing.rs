@@ -13,17 +13,17 @@ const TITLE: &str = "quipu folder 1";
 /// The files of a directory, as they are or as they must be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Listing {
-    /// The position before which the newest snapshot covers the log.
+    /// The position before which the newest snapshot covers the WAL.
     pub(super) snapshot: Option<u64>,
-    /// The positions at which the files of the log begin, ascending.
+    /// The positions at which the files of the WAL begin, ascending.
     pub(super) logs: Vec<u64>,
-    /// The log is synced at least up to here.
+    /// The WAL is synced at least up to here.
     pub(super) synced: u64,
-    /// The log builds on content that is lost. Another site must send it.
+    /// The WAL builds on content that is lost. Another site must send it.
     pub(super) lacks_snapshot: bool,
 }
 
-/// Returns the name of a file of the log, or of a snapshot, which begins at this position.
+/// Returns the name of a file of the WAL, or of a snapshot, which begins at this position.
 pub fn file_name(kind: &str, position: u64) -> String {
     format!("{kind}-{position:020}")
 }

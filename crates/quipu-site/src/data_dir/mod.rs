@@ -1,6 +1,6 @@
-//! The data directory of a site: its log, its snapshots of the content, and its name.
+//! The data directory of a site: its WAL, its snapshots of the content, and its name.
 //!
-//! The log holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
+//! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
 //! files, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
 //! and a frame. A snapshot of the content, `snapshot-POSITION`, replaces all frames before that position. A start loads the
 //! newest snapshot and applies the frames after it again.
@@ -9,7 +9,7 @@
 //! - **A file whose sync failed is never written or synced again.** The operating system may have dropped what the sync
 //!   was for, and then the next sync succeeds. The [`Writer`] keeps everything in memory until it is synced. After an
 //!   error it writes all of that to a new file, which begins at the last synced position.
-//! - **A file of the log counts only up to the position at which the next one begins.** What was lost after that position
+//! - **A file of the WAL counts only up to the position at which the next one begins.** What was lost after that position
 //!   is never read.
 //! - **A start treats what it finds after the last synced position in the same way**, because a killed process may have
 //!   left it unsynced. New frames then never build on frames that a power cut can still take.
@@ -46,7 +46,7 @@ pub trait Files: Clone {
     /// Minimum number of bytes that the disk writes as a whole.
     const SECTOR: usize = 512;
 
-    /// Size in bytes after which a new file of the log begins.
+    /// Size in bytes after which a new file of the WAL begins.
     const LOG_FILE: u64 = 64 << 20;
 
     /// Returns the names of all files.
@@ -86,7 +86,7 @@ pub trait File: Clone {
     fn mark(&self) -> io::Result<u128>;
 }
 
-/// Returns the number of bytes between two positions of the log, which are both in memory or in one file.
+/// Returns the number of bytes between two positions of the WAL, which are both in memory or in one file.
 fn distance(from: u64, to: u64) -> usize {
     usize::try_from(to - from).expect("the bytes fit into memory")
 }

@@ -14,11 +14,11 @@ use crate::{CausalBuffer, Opened};
 pub struct Found {
     /// The content.
     pub content: Opened,
-    /// The log, for its [`Writer`](super::Writer).
+    /// The WAL, for its [`Writer`](super::Writer).
     pub tail: Tail,
-    /// The log builds on content that was lost before a [repair](super::repair). Another site must send it.
+    /// The WAL builds on content that was lost before a [repair](super::repair). Another site must send it.
     pub lacks_snapshot: bool,
-    /// The log ends with an incomplete write. Other sites may have what followed.
+    /// The WAL ends with an incomplete write. Other sites may have what followed.
     pub is_torn: bool,
     /// Messages for the operator.
     pub notes: Vec<String>,
@@ -72,13 +72,13 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
     let content = Opened { store, waiting: CausalBuffer::default(), last_snapshot };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
-    found.read_log(files, must.synced.max(last_snapshot))?;
+    found.read_wal(files, must.synced.max(last_snapshot))?;
     Ok(found)
 }
 
 impl Found {
-    /// Applies the log, which must be complete up to the position `least`.
-    fn read_log(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
+    /// Applies the WAL, which must be complete up to the position `least`.
+    fn read_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_garbage(files)?;
         let logs = self.tail.logs.clone();
         if logs.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
@@ -142,7 +142,7 @@ impl Found {
     }
 }
 
-/// True if the bytes after the last valid record of the log are no incomplete write. A power cut can also lose parts from
+/// True if the bytes after the last valid record of the WAL are no incomplete write. A power cut can also lose parts from
 /// the middle of what was not synced. They read as zeros.
 fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
     if rest(&bytes[good..]) != Rest::Damaged {

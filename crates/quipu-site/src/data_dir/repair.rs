@@ -20,9 +20,9 @@ pub struct Repaired {
     pub records: u64,
     /// The parts that are lost.
     pub lost: Vec<Lost>,
-    /// True if the content before the log is lost, because the snapshot is missing or damaged.
+    /// True if the content before the WAL is lost, because the snapshot is missing or damaged.
     pub lacks_snapshot: bool,
-    /// True if the list of files is missing or damaged, so that a lost end of the log cannot be noticed.
+    /// True if the list of files is missing or damaged, so that a lost end of the WAL cannot be noticed.
     pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that goes on alone.
     pub keys: BTreeSet<Vec<u8>>,
@@ -81,7 +81,7 @@ struct Repair<'a, F> {
 }
 
 impl<F: Files> Repair<'_, F> {
-    /// Copies all valid records. Positions in the new log begin at 0.
+    /// Copies all valid records. Positions in the new WAL begin at 0.
     fn mend(&mut self, to: &F, found: &Listing, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let mut keeper = Keeper::new(to.clone(), None);
         let snapshot = found.snapshot.filter(|snapshot| {
@@ -99,7 +99,7 @@ impl<F: Files> Repair<'_, F> {
             let file = to.create(&file_name("log", end))?;
             logs.push(end);
             let next = found.logs.get(index + 1).copied();
-            for (at, record) in self.read_log(&name, *base, next)?.records {
+            for (at, record) in self.read_wal(&name, *base, next)?.records {
                 if snapshot.is_some_and(|snapshot| snapshot <= base + at) {
                     last_snapshot.get_or_insert(end);
                 }
@@ -142,7 +142,7 @@ impl<F: Files> Repair<'_, F> {
         for (index, base) in found.logs.iter().enumerate() {
             let name = file_name("log", *base);
             progress(&name);
-            let log = self.read_log(&name, *base, found.logs.get(index + 1).copied())?;
+            let log = self.read_wal(&name, *base, found.logs.get(index + 1).copied())?;
             self.done.keys.extend(log.lost_keys);
             lacks_flush |= log.lacks_flush;
             for (_, frame) in log.records {
@@ -200,8 +200,8 @@ impl<F: Files> Repair<'_, F> {
         }
     }
 
-    /// Reads the valid records of a file of the log, up to the position at which the next one begins.
-    fn read_log(&mut self, name: &str, base: u64, next: Option<u64>) -> io::Result<Salvaged> {
+    /// Reads the valid records of a file of the WAL, up to the position at which the next one begins.
+    fn read_wal(&mut self, name: &str, base: u64, next: Option<u64>) -> io::Result<Salvaged> {
         let mut bytes = read_from(&self.from.open(name)?, 0)?;
         let next = next.or_else(|| self.must.logs.iter().copied().find(|log| *log > base));
         bytes.truncate(next.map_or(bytes.len(), |next| distance(base, next)));
@@ -240,7 +240,7 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     keeper.note(&[], 0)
 }
 
-/// The content of a damaged file of the log.
+/// The content of a damaged file of the WAL.
 #[derive(Default)]
 struct Salvaged {
     /// Valid records, each with its position.

@@ -1,24 +1,24 @@
-//! Writing the log.
+//! Writing the WAL.
 
 use std::io;
 
 use super::listing::file_name;
 use super::{File, Files, distance};
 
-/// The log of an opened directory, for its [`Writer`].
+/// The WAL of an opened directory, for its [`Writer`].
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     /// The positions at which the files begin, ascending.
     pub logs: Vec<u64>,
-    /// The position before which the newest snapshot covers the log.
+    /// The position before which the newest snapshot covers the WAL.
     pub snapshot: Option<u64>,
-    /// The log is certainly on disk up to this position.
+    /// The WAL is certainly on disk up to this position.
     pub synced: u64,
     /// Everything after that position.
     pub unsynced: Vec<u8>,
 }
 
-/// Writes the log of one directory.
+/// Writes the WAL of one directory.
 ///
 /// Records are [added](Self::add) in memory, [written](Self::write) to a file, and then [synced](Self::begin_sync). They
 /// stay in memory until they are synced. After an error, call [`write`](Self::write) again until it succeeds.
@@ -27,7 +27,7 @@ pub struct Writer<F: Files> {
     tail: Tail,
     /// The newest file, unless a new one must begin.
     file: Option<F::File>,
-    /// The log was written up to this position.
+    /// The WAL was written up to this position.
     written: u64,
     /// True after a failed write, which may have left something in the file.
     is_torn: bool,
@@ -35,7 +35,7 @@ pub struct Writer<F: Files> {
     syncing: Option<u64>,
 }
 
-/// A sync that can run while the log is written.
+/// A sync that can run while the WAL is written.
 pub struct Sync<F: File> {
     file: F,
     until: u64,
@@ -56,7 +56,7 @@ impl<F: File> Sync<F> {
 }
 
 impl<F: Files> Writer<F> {
-    /// Continues the log of a directory. The first [`write`](Self::write) begins a new file.
+    /// Continues the WAL of a directory. The first [`write`](Self::write) begins a new file.
     pub fn new(files: F, tail: Tail) -> Self {
         let written = tail.synced;
         Self { files, tail, file: None, written, is_torn: false, syncing: None }
@@ -67,7 +67,7 @@ impl<F: Files> Writer<F> {
         &self.files
     }
 
-    /// The positions at which the files of the log begin, ascending.
+    /// The positions at which the files of the WAL begin, ascending.
     pub fn logs(&self) -> &[u64] {
         &self.tail.logs
     }
@@ -77,12 +77,12 @@ impl<F: Files> Writer<F> {
         self.tail.synced + self.tail.unsynced.len() as u64
     }
 
-    /// The operating system has the log up to this position, and keeps it if the process is killed.
+    /// The operating system has the WAL up to this position, and keeps it if the process is killed.
     pub const fn written(&self) -> u64 {
         self.written
     }
 
-    /// The log is on disk up to this position.
+    /// The WAL is on disk up to this position.
     pub const fn synced(&self) -> u64 {
         self.tail.synced
     }
@@ -206,7 +206,7 @@ impl<F: Files> Writer<F> {
     }
 }
 
-/// The name of a file of the log until it is complete.
+/// The name of a file of the WAL until it is complete.
 const UNFINISHED: &str = "log-unfinished";
 
 /// Memory for unsynced records that is kept in any case, in bytes.

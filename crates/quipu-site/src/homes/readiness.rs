@@ -81,7 +81,7 @@ impl Site {
         self.readiness.is_behind
     }
 
-    /// Says whether the next start would call [`Site::note_behind`]. Meanwhile, other sites may have results that the log lacks.
+    /// Says whether the next start would call [`Site::note_behind`]. Meanwhile, other sites may have results that the WAL lacks.
     pub const fn note_marked(&mut self, is_marked: bool) {
         self.readiness.is_marked = is_marked;
     }
@@ -121,7 +121,7 @@ impl Site {
         self.readiness.is_ready =
             is_alone && self.shared_log.is_none() && !self.is_loading() || self.only_reads();
         self.readiness.checked = (self.is_loading(), false);
-        // Such moves come from the log.
+        // Such moves come from the WAL.
         self.store.take_forced();
     }
 

@@ -6,10 +6,10 @@ use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{FORMAT, Frame, RESERVED, Replies, Store};
 use serde_bytes::Bytes;
 
-use crate::{CausalBuffer, HomeState, Input, MemoryLog, Message, Now, Opened, Settings, Site};
+use crate::{CausalBuffer, HomeState, Input, MemoryWal, Message, Now, Opened, Settings, Site};
 
-/// A site, its log and its clock.
-struct Running(Site, MemoryLog, u64);
+/// A site, its WAL and its clock.
+struct Running(Site, MemoryWal, u64);
 
 fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), 7);
@@ -48,7 +48,7 @@ impl Running {
         };
         let opened =
             Opened { store: store(name, 2, frames), waiting: CausalBuffer::default(), last_snapshot: 0 };
-        let mut running = Self(Site::open(opened, settings, 7), MemoryLog::default(), 1000);
+        let mut running = Self(Site::open(opened, settings, 7), MemoryWal::default(), 1000);
         if is_behind {
             running.0.note_behind();
         }

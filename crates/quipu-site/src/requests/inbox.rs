@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
-use crate::log::Log;
 use crate::queue::is_null;
 use crate::site::{Effect, Now};
 use crate::tasks::Task;
+use crate::wal::Wal;
 use crate::{Peer, Site};
 
 /// The first format whose releases send the key of a cancelled task.
@@ -25,9 +25,9 @@ pub(super) struct Inbox {
     order: VecDeque<u64>,
     /// Their size in bytes.
     bytes: usize,
-    /// The size of the results that are not in the log yet.
+    /// The size of the results that are not in the WAL yet.
     uncommitted: usize,
-    /// The size of those in the log, by the position after them.
+    /// The size of those in the WAL, by the position after them.
     committed: VecDeque<(u64, usize)>,
     /// The sum of both.
     unconfirmed: usize,
@@ -36,7 +36,7 @@ pub(super) struct Inbox {
 struct Received {
     /// The changes that the asking site had.
     version: Arc<VersionVector>,
-    /// The position before which it had this site's log.
+    /// The position before which it had this site's WAL.
     known: u64,
     /// The incarnation has the results of all its requests before this serial number.
     before: u64,
@@ -112,26 +112,26 @@ impl Site {
     }
 
     /// Executes the received requests whose version this site has.
-    pub(super) fn decide(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn decide(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         for name in self.requests.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides()
                 && !self.is_congested(name)
                 && let Some(inbox) = self.requests.inboxes.get_mut(&name)
                 && let Some((asked, request)) = inbox.pop(|version| self.store.knows(version))
             {
-                self.decide_one(asked, request, log, now, out);
+                self.decide_one(asked, request, wal, now, out);
                 // The request can have added elements.
                 self.serve_ready(out);
             }
         }
-        self.commit_new_results(log, now);
+        self.commit_new_results(wal, now);
     }
 
     fn decide_one(
         &mut self,
         asked: (ReplicaId, u64),
         Received { version, known, before, mut task }: Received,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -145,10 +145,10 @@ impl Site {
         }
         self.dequeue(asked);
         if task.watches_by_version() {
-            // The comparison reads the latest changes from the log.
-            self.commit_new_results(log, now);
-            self.commit(log, now);
-            self.check_watches(&mut task, &version, known, log);
+            // The comparison reads the latest changes from the WAL.
+            self.commit_new_results(wal, now);
+            self.commit(wal, now);
+            self.check_watches(&mut task, &version, known, wal);
         }
         let reply = self.run(&task, out);
         if task.waits().is_some() && is_null(&reply) {
@@ -196,18 +196,18 @@ impl Site {
     }
 
     /// Does the same as [`Site::commit_results`], if there are new results.
-    pub(crate) fn commit_new_results(&mut self, log: &mut impl Log, now: Now) {
+    pub(crate) fn commit_new_results(&mut self, wal: &mut impl Wal, now: Now) {
         if self.requests.inboxes.values().any(|inbox| inbox.uncommitted > 0) {
-            self.commit_results(log, now);
+            self.commit_results(wal, now);
         }
     }
 
-    /// Appends results to the log. Others get them once they are durable.
-    pub(crate) fn commit_results(&mut self, log: &mut impl Log, now: Now) {
-        self.commit(log, now);
-        self.requests.decided = log.end();
+    /// Appends results to the WAL. Others get them once they are durable.
+    pub(crate) fn commit_results(&mut self, wal: &mut impl Wal, now: Now) {
+        self.commit(wal, now);
+        self.requests.decided = wal.end();
         for inbox in self.requests.inboxes.values_mut().filter(|inbox| inbox.uncommitted > 0) {
-            inbox.committed.push_back((log.end(), std::mem::take(&mut inbox.uncommitted)));
+            inbox.committed.push_back((wal.end(), std::mem::take(&mut inbox.uncommitted)));
         }
     }
 }

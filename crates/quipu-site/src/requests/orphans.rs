@@ -9,15 +9,15 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, results_of};
 
 use crate::Site;
-use crate::log::Log;
 use crate::tasks::Task;
+use crate::wal::Wal;
 
 /// The requests of earlier incarnations whose results may still arrive.
 #[derive(Default)]
 pub(super) struct Orphans {
     /// The tasks by home, and by incarnation and serial number.
     requests: BTreeMap<String, BTreeMap<(ReplicaId, u64), Task>>,
-    /// The position in the log up to which results were looked for.
+    /// The position in the WAL up to which results were looked for.
     position: u64,
 }
 
@@ -37,24 +37,24 @@ impl Site {
     }
 
     /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if the bytes are damaged.
-    pub fn adopt_orphans(&mut self, bytes: &[u8], log: &impl Log) -> bool {
+    pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         let Some((..=FORMAT, bytes)) = bytes.split_first().map(|(format, rest)| (*format, rest)) else {
             return false;
         };
         let Ok(requests) = postcard::from_bytes(bytes) else { return false };
-        self.requests.orphans = Orphans { requests, position: log.end() };
+        self.requests.orphans = Orphans { requests, position: wal.end() };
         true
     }
 
     /// Puts back the elements in new results of these requests.
-    pub(super) fn settle_orphans(&mut self, log: &mut impl Log) {
+    pub(super) fn settle_orphans(&mut self, wal: &mut impl Wal) {
         if self.requests.orphans.requests.is_empty() || self.is_loading() {
             return;
         }
         let Orphans { mut requests, mut position } = std::mem::take(&mut self.requests.orphans);
-        position = position.max(log.begin());
-        while position < log.end()
-            && let Some(entry) = log.read(position)
+        position = position.max(wal.begin());
+        while position < wal.end()
+            && let Some(entry) = wal.read(position)
         {
             position = entry.next;
             for (asked, reply) in results_of(&entry.frame.bytes) {

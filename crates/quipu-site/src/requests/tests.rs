@@ -14,7 +14,7 @@ use serde_bytes::ByteBuf;
 
 use super::*;
 use crate::snapshots::tests::site;
-use crate::{Input, MemoryLog};
+use crate::{Input, MemoryWal};
 
 thread_local! {
     /// The number of looks at a task or a waiting client.
@@ -26,9 +26,9 @@ pub(crate) fn count_work() {
 }
 
 /// Returns the messages that a site sends to another one.
-fn sent(from: &mut Site, to: &str, log: &mut MemoryLog, now: Now) -> Vec<Vec<u8>> {
+fn sent(from: &mut Site, to: &str, wal: &mut MemoryWal, now: Now) -> Vec<Vec<u8>> {
     let mut out = Vec::new();
-    from.step(Input::Room(to.into(), 1 << 20), log, now, &mut out);
+    from.step(Input::Room(to.into(), 1 << 20), wal, now, &mut out);
     let message = |effect| if let Effect::Send(_, message) = effect { Some(message) } else { None };
     out.into_iter().filter_map(message).collect()
 }
@@ -37,27 +37,27 @@ fn sent(from: &mut Site, to: &str, log: &mut MemoryLog, now: Now) -> Vec<Vec<u8>
 #[test]
 fn a_cancelled_request_never_runs() {
     let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-    let (mut log, mut log_of_tokyo) = (MemoryLog::default(), MemoryLog::default());
+    let (mut wal, mut wal_of_tokyo) = (MemoryWal::default(), MemoryWal::default());
     let hellos = (paris.hello(0, Vec::new()), tokyo.hello(0, Vec::new()));
     assert_eq!((paris.link(&hellos.1), tokyo.link(&hellos.0)), (Ok(true), Ok(true)));
     let now = Now { wall: 10_000, steady: 10_000 };
     let mut deliver = |tokyo: &mut Site, messages: &[Vec<u8>]| {
         for message in messages {
-            tokyo.step(Input::Received("paris".into(), message), &mut log_of_tokyo, now, &mut Vec::new());
+            tokyo.step(Input::Received("paris".into(), message), &mut wal_of_tokyo, now, &mut Vec::new());
         }
     };
-    let ask = |paris: &mut Site, log: &mut MemoryLog, args: &[&str]| {
+    let ask = |paris: &mut Site, wal: &mut MemoryWal, args: &[&str]| {
         let args = args.iter().map(|arg| ByteBuf::from(arg.as_bytes())).collect();
         let task = Task { commands: vec![args], ..Task::default() };
         let number = paris.ask(task, now).unwrap();
-        (number, sent(paris, "tokyo", log, now))
+        (number, sent(paris, "tokyo", wal, now))
     };
     paris.store.set_home(b"", "tokyo", true);
-    let (_, messages) = ask(&mut paris, &mut log, &["SETNX", "one", "1"]);
+    let (_, messages) = ask(&mut paris, &mut wal, &["SETNX", "one", "1"]);
     deliver(&mut tokyo, &messages);
-    let (number, late) = ask(&mut paris, &mut log, &["SETNX", "two", "2"]);
+    let (number, late) = ask(&mut paris, &mut wal, &["SETNX", "two", "2"]);
     paris.abandon(number);
-    let cancellation = sent(&mut paris, "tokyo", &mut log, now);
+    let cancellation = sent(&mut paris, "tokyo", &mut wal, now);
     deliver(&mut tokyo, &cancellation);
     deliver(&mut tokyo, &late);
     assert!(tokyo.store.has(b"one") && !tokyo.store.has(b"two"));
@@ -67,18 +67,18 @@ fn a_cancelled_request_never_runs() {
 #[test]
 fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-    let (mut log, mut log_of_tokyo) = (MemoryLog::default(), MemoryLog::default());
+    let (mut wal, mut wal_of_tokyo) = (MemoryWal::default(), MemoryWal::default());
     let hellos = (paris.hello(0, Vec::new()), tokyo.hello(0, Vec::new()));
     assert_eq!((paris.link(&hellos.1), tokyo.link(&hellos.0)), (Ok(true), Ok(true)));
     let now = Now { wall: 10_000, steady: 10_000 };
-    let receive = |to: &mut Site, from: &str, log: &mut MemoryLog, messages: &[Vec<u8>]| {
+    let receive = |to: &mut Site, from: &str, wal: &mut MemoryWal, messages: &[Vec<u8>]| {
         for message in messages {
-            to.step(Input::Received(from.into(), message), log, now, &mut Vec::new());
+            to.step(Input::Received(from.into(), message), wal, now, &mut Vec::new());
         }
     };
     tokyo.store.set_time(now.wall);
     tokyo.store.set_home(b"", "tokyo", true);
-    receive(&mut paris, "tokyo", &mut log, &sent(&mut tokyo, "paris", &mut log_of_tokyo, now));
+    receive(&mut paris, "tokyo", &mut wal, &sent(&mut tokyo, "paris", &mut wal_of_tokyo, now));
     paris.store.execute(&[b"INCR", b"n"], &mut Replies::default());
     let args = ["INCR", "n"].map(|arg| ByteBuf::from(arg.as_bytes()));
     let task = Task { commands: vec![args.into()], ..Task::default() };
@@ -91,13 +91,13 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     // The client of the second request leaves.
     paris.abandon(2);
     tokyo.store.set_home(b"", "paris", false);
-    receive(&mut paris, "tokyo", &mut log, &sent(&mut tokyo, "paris", &mut log_of_tokyo, now));
-    paris.step(Input::Tick, &mut log, now, &mut Vec::new());
+    receive(&mut paris, "tokyo", &mut wal, &sent(&mut tokyo, "paris", &mut wal_of_tokyo, now));
+    paris.step(Input::Tick, &mut wal, now, &mut Vec::new());
     paris.store.set_home(b"", "tokyo", false);
     // The first frame arrives last, so tokyo applies all of them at once.
-    let mut news = sent(&mut paris, "tokyo", &mut log, now);
+    let mut news = sent(&mut paris, "tokyo", &mut wal, now);
     news.reverse();
-    receive(&mut tokyo, "paris", &mut log_of_tokyo, &news);
+    receive(&mut tokyo, "paris", &mut wal_of_tokyo, &news);
     for site in [&mut paris, &mut tokyo] {
         let mut replies = Replies::default();
         site.store.execute(&[b"GET", b"n"], &mut replies);

@@ -12,9 +12,9 @@ use quipu_store::Store;
 
 use super::Request;
 use crate::Site;
-use crate::log::{Entry, Log};
 use crate::site::Now;
 use crate::tasks::Task;
+use crate::wal::{Entry, Wal};
 
 /// The first format whose releases know [`BY_VERSION`]. Earlier ones take it for the digest of other content.
 const FORMAT_BY_VERSION: u8 = 6;
@@ -33,7 +33,7 @@ const MAX_UNSEEN: usize = 32 << 20;
 const POSITION_INTERVAL: u64 = 100;
 const MAX_POSITIONS: usize = 128;
 
-/// Recent ends of the log, newest first. A heartbeat can overtake a request, which then needs frames that its site has confirmed.
+/// Recent ends of the WAL, newest first. A heartbeat can overtake a request, which then needs frames that its site has confirmed.
 #[derive(Default)]
 pub(super) struct Positions {
     ends: VecDeque<u64>,
@@ -121,34 +121,34 @@ impl Site {
         task.settle_watches(is_unchanged);
     }
 
-    /// Compares the large keys of another site's task. That site had `version`, and has confirmed the log before `known`.
+    /// Compares the large keys of another site's task. That site had `version`, and has confirmed the WAL before `known`.
     pub(super) fn check_watches(
         &self,
         task: &mut Task,
         version: &VersionVector,
         known: u64,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
     ) {
         let names: Vec<&[u8]> = task.large_keys().collect();
         let mut starts = self.requests.positions.back_from(known);
-        if starts.find_map(|start| self.has_changed(&names, version, start, log)) == Some(false) {
+        if starts.find_map(|start| self.has_changed(&names, version, start, wal)) == Some(false) {
             self.check_own_watches(task);
         } else {
             task.settle_watches(false);
         }
     }
 
-    /// Returns true if a key may have changed beyond a version. Returns `None` if that depends on the log before `start`.
+    /// Returns true if a key may have changed beyond a version. Returns `None` if that depends on the WAL before `start`.
     fn has_changed(
         &self,
         names: &[&[u8]],
         version: &VersionVector,
         start: u64,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
     ) -> Option<bool> {
-        let (mut checked, mut position, mut size) = (version.clone(), start.max(log.begin()), 0);
-        while position < log.end()
-            && let Some(Entry { frame, next, .. }) = log.read(position)
+        let (mut checked, mut position, mut size) = (version.clone(), start.max(wal.begin()), 0);
+        while position < wal.end()
+            && let Some(Entry { frame, next, .. }) = wal.read(position)
         {
             (position, size) = (next, size + frame.bytes.len());
             let number = checked.of(frame.incarnation);

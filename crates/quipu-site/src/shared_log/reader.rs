@@ -4,8 +4,8 @@
 use quipu_crdt::{NodeName, VersionVector};
 
 use crate::Site;
-use crate::log::Log;
 use crate::site::{Effect, Now};
+use crate::wal::Wal;
 
 impl Site {
     /// Returns true if the site only reads the shared log. Its world must refuse all writes of clients.
@@ -17,7 +17,7 @@ impl Site {
     pub(crate) fn tend_reader(
         &mut self,
         members: &[NodeName],
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -30,9 +30,9 @@ impl Site {
         }
         if let Some(shared_log) = &mut self.shared_log {
             // The directory can be that of a member which will write again, and whose last frames the shared log lacks.
-            let _ = shared_log.progress.pass_known(log);
+            let _ = shared_log.progress.pass_known(wal);
             let needed = shared_log.needed(now.steady).min(self.snapshots.newest());
-            out.push(Effect::DropLogBefore(needed));
+            out.push(Effect::DropWalBefore(needed));
         }
         if !self.is_loading() {
             self.ask_for_values(now, out);

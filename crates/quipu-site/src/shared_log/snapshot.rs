@@ -7,9 +7,9 @@ use serde_bytes::Bytes;
 
 use super::{Ask, Incoming, SYNCED_AFTER, SharedLog, Stage};
 use crate::Site;
-use crate::log::Log;
 use crate::message::Message;
 use crate::site::{Effect, Now, SnapshotStep};
+use crate::wal::Wal;
 
 /// The newest snapshot.
 pub(super) struct SnapshotState {
@@ -40,7 +40,7 @@ enum Step {
     Head,
     Piece(Cursor),
     End,
-    /// The shared log must have the log up to this position.
+    /// The shared log must have the WAL up to this position.
     Waits(u64),
     Ends,
 }
@@ -95,11 +95,11 @@ impl SharedLog {
 
 impl Site {
     /// Receives a part of the newest snapshot, or learns that there is none.
-    pub(super) fn load(&mut self, part: Option<&[u8]>, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn load(&mut self, part: Option<&[u8]>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let Some(shared_log) = &self.shared_log else { return };
         let result = match shared_log.stage {
             Stage::Choosing => self.choose(part, now, out),
-            Stage::Loading => self.load_part(part, log, now, out),
+            Stage::Loading => self.load_part(part, wal, now, out),
             _ => Ok(()),
         };
         if let Err(text) = result {
@@ -163,7 +163,7 @@ impl Site {
     fn load_part(
         &mut self,
         part: Option<&[u8]>,
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), String> {
@@ -186,7 +186,7 @@ impl Site {
                 shared_log.read =
                     position.map_or((0, None), |last_snapshot| (last_snapshot.position, shared_log.sum));
                 shared_log.parts = Incoming::default();
-                if !self.use_snapshot(*store, target, log, now, out) {
+                if !self.use_snapshot(*store, target, wal, now, out) {
                     return Err(LACKS.to_owned());
                 }
                 self.begin_to_read(out);
@@ -199,7 +199,7 @@ impl Site {
     }
 
     /// Begins a snapshot if one is due, or ends it. Reads the newest one if that has changes which never arrived here.
-    pub(super) fn save_to_shared_log(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn save_to_shared_log(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let is_first = self.peers.iter().all(|(name, peer)| !peer.is_on_shared_log() || *name > self.name());
         let may_save = !self.only_reads();
         let is_whole = !self.is_loading() && self.waiting.is_empty();
@@ -222,7 +222,7 @@ impl Site {
         let newest = shared_log.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position);
         match &mut shared_log.saving {
             Some(saving) if saving.position < newest && !shared_log.must_save => shared_log.saving = None,
-            None if is_due && is_whole && shared_log.parts.is_empty() => self.begin_snapshot(log, now, out),
+            None if is_due && is_whole && shared_log.parts.is_empty() => self.begin_snapshot(wal, now, out),
             Some(saving) if matches!(saving.step, Step::Waits(end) if shared_log.progress.known() >= end) => {
                 saving.step = Step::Ends;
                 out.push(Effect::SharedLog(Ask::Save(SnapshotStep::End(saving.position))));
@@ -231,8 +231,8 @@ impl Site {
         }
     }
 
-    fn begin_snapshot(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        self.commit(log, now);
+    fn begin_snapshot(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+        self.commit(wal, now);
         let (version, incarnation, flushes) = (self.store.version(), self.store.id(), self.store.flushes());
         self.with_shared_log(|shared_log| {
             let ((position, sum), step) = (shared_log.read, Step::Title);
@@ -242,8 +242,8 @@ impl Site {
     }
 
     /// Writes the next part of the snapshot.
-    pub(super) fn go_on_saving(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) {
-        self.commit(log, now);
+    pub(super) fn go_on_saving(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+        self.commit(wal, now);
         let (cluster, limit) = (self.cluster(), self.settings.chunk);
         let Some(shared_log) = &mut self.shared_log else { return };
         let Some(saving) = &mut shared_log.saving else { return };
@@ -251,7 +251,7 @@ impl Site {
             return shared_log.end_snapshot(now, out);
         }
         if (saving.incarnation, saving.flushes) != (self.store.id(), self.store.flushes()) {
-            return self.begin_snapshot(log, now, out);
+            return self.begin_snapshot(wal, now, out);
         }
         let (part, next) = match saving.step {
             Step::Title => {
@@ -270,7 +270,7 @@ impl Site {
             }
             Step::End => {
                 let version = wire::encode(&self.store.version());
-                (Message::SnapshotEnd(Bytes::new(&version)).encode(), Step::Waits(log.end()))
+                (Message::SnapshotEnd(Bytes::new(&version)).encode(), Step::Waits(wal.end()))
             }
             Step::Waits(_) | Step::Ends => return,
         };

@@ -8,7 +8,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, Replies, Store};
 
 use super::{Ask, ON_SHARED_LOG, Posted, Told};
-use crate::{CausalBuffer, Effect, Input, MemoryLog, Now, Opened, Settings, Site, SnapshotStep};
+use crate::{CausalBuffer, Effect, Input, MemoryWal, Now, Opened, Settings, Site, SnapshotStep};
 
 /// Creates a site of a cluster, or a new one.
 fn site(name: &str, cluster: u64) -> Site {
@@ -30,7 +30,7 @@ fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_f
     let mut sites = [site("paris", 0), site("stray", 5)];
     let mut tell = |at: usize, told| {
         let mut out = Vec::new();
-        sites[at].step(Input::SharedLog(told), &mut MemoryLog::default(), Now::default(), &mut out);
+        sites[at].step(Input::SharedLog(told), &mut MemoryWal::default(), Now::default(), &mut out);
         out
     };
     // Both find an empty shared log.
@@ -53,13 +53,13 @@ fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_f
     assert!(!sites[0].is_loading());
 }
 
-/// A site of a cluster, with its log.
-struct Paris(Site, MemoryLog);
+/// A site of a cluster, with its WAL.
+struct Paris(Site, MemoryWal);
 
 impl Paris {
     /// Returns the site and the message with which its session begins, at position 1.
     fn begin() -> (Self, Posted) {
-        let mut paris = Self(site("paris", 5), MemoryLog::default());
+        let mut paris = Self(site("paris", 5), MemoryWal::default());
         let asked = paris.tell(Told::Began { first: 1, last: 0, own: 0 });
         let [Ask::Append(0, message)] = &asked[..] else { panic!("{asked:?}") };
         (paris, Posted { position: 1, site: NodeName::new("paris"), message: message.clone() })

@@ -1,4 +1,4 @@
-//! Sites that each lack frames which the other's log no longer has, for example because they had forgotten each other.
+//! Sites that each lack frames which the other's WAL no longer has, for example because they had forgotten each other.
 //!
 //! Each sends the other a snapshot, and each refuses it, because it lacks a part of the own content. That is no reason to merge yet:
 //! a site that joins gets snapshots of different ages, and a third site can have the missing frames. A site *needs a merge* only if all
@@ -12,10 +12,10 @@ use quipu_crdt::{Lattice, NodeName, VersionVector};
 use quipu_store::Store;
 
 use crate::Site;
-use crate::log::Log;
 use crate::message::{Divergence, Message};
 use crate::peer::{Peer, Sending};
 use crate::site::{Effect, Now, Reason};
+use crate::wal::Wal;
 
 /// The first format whose releases merge snapshots.
 const MERGES: u8 = 6;
@@ -29,7 +29,7 @@ const DIVERGENCE_TTL: u64 = 1000;
 /// The refusals of snapshots on one link.
 #[derive(Default)]
 pub(crate) struct Rejoin {
-    /// True if the next snapshot comes because this site was empty, whatever the log of the sender has.
+    /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
     is_joining: bool,
     /// The peer's latest snapshot, if this site has refused it and still lacks a part of it.
     refused: Option<Refused>,
@@ -59,7 +59,7 @@ impl Peer {
         self.rejoin.refused.as_ref().filter(|_| self.is_linked())
     }
 
-    /// Returns true if neither the site's log nor its snapshot has what this site needs.
+    /// Returns true if neither the site's WAL nor its snapshot has what this site needs.
     fn is_diverged(&self) -> bool {
         self.refused().is_some_and(|refused| refused.ours.is_some())
     }
@@ -78,7 +78,7 @@ impl Site {
         &mut self,
         name: NodeName,
         (snapshot, target): (Store, VersionVector),
-        log: &mut impl Log,
+        wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) -> Result<(), Reason> {
@@ -88,7 +88,7 @@ impl Site {
         let is_joining = std::mem::take(&mut peer.rejoin.is_joining);
         peer.rejoin.refused = None;
         let had_unmerged = self.snapshots.unmerged.is_some();
-        if self.replace_store(snapshot, target.clone(), may_merge, log, now) {
+        if self.replace_store(snapshot, target.clone(), may_merge, wal, now) {
             if !had_unmerged && self.snapshots.unmerged.is_some() {
                 self.snapshots.is_merging = true;
                 let text = "both sites have writes that no log has any more: merging";
@@ -100,7 +100,7 @@ impl Site {
             self.peers.entry(name).and_modify(Peer::forget_snapshot);
             self.snapshots.needs_merge = None;
             self.snapshots.replace();
-            self.save_if_due(log, now, out);
+            self.save_if_due(wal, now, out);
             return Ok(());
         }
         // Incomplete content cannot be merged.
@@ -157,7 +157,7 @@ impl Site {
         }
     }
 
-    /// Returns true if a peer's log or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
+    /// Returns true if a peer's WAL or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
     fn can_help(&self, peer: &Peer, version: &VersionVector) -> bool {
         let mut changes = self.peers.values().filter_map(Peer::refused).flat_map(|one| one.target.iter());
         let has_more = |(incarnation, last): (_, u64)| {
@@ -206,9 +206,9 @@ impl Site {
     }
 
     /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
-    pub(super) fn merge_own_content(&mut self, log: &mut impl Log, now: Now, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn merge_own_content(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) -> bool {
         let Some(own) = self.snapshots.unmerged.take() else { return true };
-        self.commit(log, now);
+        self.commit(wal, now);
         if self.store.merge(own).is_err() {
             self.snapshots.next = u64::MAX;
             let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
@@ -216,7 +216,7 @@ impl Site {
             return false;
         }
         for frame in self.waiting.retry(&mut self.store) {
-            log.append(frame, now.steady);
+            wal.append(frame, now.steady);
         }
         // Every site needs the merged snapshot, whatever it has received before.
         self.peers.values_mut().for_each(Peer::hasten_snapshot);

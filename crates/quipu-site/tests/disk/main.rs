@@ -23,20 +23,20 @@ struct Process {
     store: Store,
     writer: Writer<Disk>,
     keeper: Keeper<Disk>,
-    /// True once its own file of the log was written.
+    /// True once its own file of the WAL was written.
     has_file: bool,
     /// A sync that is running.
     sync: Option<Sync<Open>>,
-    /// The unfinished snapshot: the position before which it covers the log, and the place at which its next part begins.
+    /// The unfinished snapshot: the position before which it covers the WAL, and the place at which its next part begins.
     snapshot: Option<(u64, Option<Cursor>)>,
 }
 
-/// The count at each position of the log.
+/// The count at each position of the WAL.
 #[derive(Default)]
 struct Counts(Vec<(u64, i64)>);
 
 impl Counts {
-    /// Returns the count in the log up to a position.
+    /// Returns the count in the WAL up to a position.
     fn at(&self, position: u64) -> i64 {
         self.0.iter().rev().find(|(end, _)| *end <= position).map_or(0, |(_, count)| *count)
     }
@@ -63,7 +63,7 @@ impl Process {
         Ok(Self { store: opened.content.store, writer, keeper, has_file: false, sync: None, snapshot: None })
     }
 
-    /// Executes commands, and adds their frame to the log.
+    /// Executes commands, and adds their frame to the WAL.
     fn commit(&mut self, rng: &mut fastrand::Rng) {
         for _ in 0..rng.usize(1..4) {
             self.store.execute(&[b"INCR", b"k"], &mut Replies::default());
@@ -79,7 +79,7 @@ impl Process {
         }
     }
 
-    /// Makes a snapshot in steps, and forgets the log that it replaces.
+    /// Makes a snapshot in steps, and forgets the WAL that it replaces.
     fn snapshot(&mut self) {
         match self.snapshot {
             None => {

@@ -94,8 +94,8 @@ impl Disk {
         self.0.borrow_mut().rng = fastrand::Rng::with_seed(seed);
     }
 
-    /// Changes the content of all files of the log on the disk.
-    pub(crate) fn change_logs(&self, mut change: impl FnMut(&mut Vec<u8>)) {
+    /// Changes the content of all files of the WAL on the disk.
+    pub(crate) fn change_wals(&self, mut change: impl FnMut(&mut Vec<u8>)) {
         let State { nodes, names, .. } = &mut *self.0.borrow_mut();
         for node in names.iter().filter(|(name, _)| name.starts_with("log-0")).map(|(_, node)| *node) {
             let node = &mut nodes[node];

@@ -19,7 +19,7 @@ pub(crate) struct Class {
     pub(crate) kills: bool,
     /// A stop is a power cut, which takes what was not synced.
     pub(crate) power: bool,
-    /// Length of the log after which the content is copied and the log is shortened.
+    /// Length of the WAL after which the content is copied and the WAL is shortened.
     pub(crate) keeps: usize,
     pub(crate) clients: Clients,
     pub(crate) event: Event,
@@ -28,7 +28,7 @@ pub(crate) struct Class {
 }
 
 impl Class {
-    /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their logs.
+    /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their WALs.
     pub(crate) const fn loses_directories(self) -> bool {
         matches!(self.event, Event::Backup | Event::Damage)
     }
@@ -52,7 +52,7 @@ pub(crate) enum Event {
     None,
     /// Connections are cut in one or both directions.
     Cut,
-    /// A bit of a stopped site's log changes.
+    /// A bit of a stopped site's WAL changes.
     Damage,
     /// A directory is replaced with an earlier snapshot.
     Backup,

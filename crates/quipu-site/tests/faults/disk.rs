@@ -5,23 +5,23 @@ use quipu_site::data_dir::{
     Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, is_behind, mark_behind,
     open, record, records,
 };
-use quipu_site::{Entry, Log, Opened, SnapshotStep};
+use quipu_site::{Entry, Opened, SnapshotStep, Wal};
 use quipu_store::Frame;
 
 use crate::simulated::Disk;
 
-/// A data directory, and its log as the machine sees it.
+/// A data directory, and its WAL as the machine sees it.
 pub(crate) struct Directory {
     disk: Disk,
-    pub(crate) log: DirectoryLog,
+    pub(crate) wal: DirectoryWal,
     keeper: Keeper<Disk>,
     last_snapshot: u64,
     /// The latest incarnation, for a world that uses it again.
     incarnation: Option<ReplicaId>,
 }
 
-/// A log whose frames are also kept in memory.
-pub(crate) struct DirectoryLog {
+/// A WAL whose frames are also kept in memory.
+pub(crate) struct DirectoryWal {
     writer: Writer<Disk>,
     pub(crate) frames: Vec<Kept>,
 }
@@ -42,8 +42,8 @@ impl Default for Directory {
 
 impl Directory {
     fn new(disk: Disk) -> Self {
-        let log = DirectoryLog { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
-        Self { keeper: Keeper::new(disk.clone(), None), disk, log, last_snapshot: 0, incarnation: None }
+        let wal = DirectoryWal { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
+        Self { keeper: Keeper::new(disk.clone(), None), disk, wal, last_snapshot: 0, incarnation: None }
     }
 
     /// Returns a copy of the directory, which nobody uses.
@@ -60,7 +60,7 @@ impl Directory {
         (reuses, mends): (bool, bool),
     ) -> Result<Opened, OpenError> {
         if mends {
-            self.disk.change_logs(|bytes| *bytes = unchecked(bytes));
+            self.disk.change_wals(|bytes| *bytes = unchecked(bytes));
         }
         let new = ReplicaId::new(NodeName::new(name), incarnation);
         let me = self.incarnation.filter(|_| reuses).unwrap_or(new);
@@ -71,9 +71,9 @@ impl Directory {
         found.content.store.set_directories(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot;
-        self.log.writer = Writer::new(self.disk.clone(), found.tail);
+        self.wal.writer = Writer::new(self.disk.clone(), found.tail);
         self.sync();
-        self.log.read_frames(&self.disk);
+        self.wal.read_frames(&self.disk);
         Ok(found.content)
     }
 
@@ -85,10 +85,10 @@ impl Directory {
         mark_behind(&self.disk, false).expect("a file can be removed");
     }
 
-    /// Writes and syncs the log, however often that fails.
+    /// Writes and syncs the WAL, however often that fails.
     pub(crate) fn sync(&mut self) {
-        while self.log.writer.write().and_then(|()| self.log.writer.sync()).is_err() {}
-        let _ = self.keeper.note(self.log.writer.logs(), self.log.writer.synced());
+        while self.wal.writer.write().and_then(|()| self.wal.writer.sync()).is_err() {}
+        let _ = self.keeper.note(self.wal.writer.wals(), self.wal.writer.synced());
     }
 
     /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
@@ -108,31 +108,31 @@ impl Directory {
         None
     }
 
-    /// Returns the position up to which the snapshot covers the log.
+    /// Returns the position up to which the snapshot covers the WAL.
     pub(crate) const fn last_snapshot(&self) -> u64 {
         self.last_snapshot
     }
 
-    /// Returns the frames of the log from a number on.
+    /// Returns the frames of the WAL from a number on.
     pub(crate) fn since(&self, number: usize) -> Vec<Frame> {
-        self.log.frames[number..].iter().map(|kept| kept.frame.clone()).collect()
+        self.wal.frames[number..].iter().map(|kept| kept.frame.clone()).collect()
     }
 
-    /// Returns the number of an incarnation's last change before a position of the log.
+    /// Returns the number of an incarnation's last change before a position of the WAL.
     pub(crate) fn last_before(&self, position: u64, incarnation: ReplicaId) -> u64 {
         let frames = self
-            .log
+            .wal
             .frames
             .iter()
             .filter(|kept| kept.next <= position && kept.frame.incarnation == incarnation);
         frames.map(|kept| kept.frame.last).max().unwrap_or(0)
     }
 
-    pub(crate) fn drop_log_before(&mut self, position: u64) {
-        self.log.writer.drop_before(position);
-        let _ = self.keeper.note(self.log.writer.logs(), self.log.writer.synced());
-        let begin = self.log.begin();
-        self.log.frames.retain(|kept| kept.at >= begin);
+    pub(crate) fn drop_wal_before(&mut self, position: u64) {
+        self.wal.writer.drop_before(position);
+        let _ = self.keeper.note(self.wal.writer.wals(), self.wal.writer.synced());
+        let begin = self.wal.begin();
+        self.wal.frames.retain(|kept| kept.at >= begin);
     }
 
     /// Cuts the power: each part that was not synced is lost or not.
@@ -146,9 +146,9 @@ impl Directory {
         self.disk.set_failing(one_of);
     }
 
-    /// Changes one bit of the log.
+    /// Changes one bit of the WAL.
     pub(crate) fn damage(&mut self, rng: &mut fastrand::Rng) {
-        self.disk.change_logs(|bytes| {
+        self.disk.change_wals(|bytes| {
             if !bytes.is_empty() {
                 let at = rng.usize(..bytes.len());
                 bytes[at] ^= 1 << rng.u8(..8);
@@ -157,14 +157,14 @@ impl Directory {
     }
 }
 
-impl DirectoryLog {
+impl DirectoryWal {
     /// Reads all frames from the files.
     fn read_frames(&mut self, disk: &Disk) {
         self.frames.clear();
-        let logs = self.writer.logs();
-        for (index, base) in logs.iter().enumerate() {
+        let wals = self.writer.wals();
+        for (index, base) in wals.iter().enumerate() {
             let mut bytes = disk.open(&file_name("log", *base)).expect("the file is there").bytes();
-            if let Some(next) = logs.get(index + 1) {
+            if let Some(next) = wals.get(index + 1) {
                 bytes.truncate(usize::try_from(next - base).expect("a file is small"));
             }
             let mut at = *base;
@@ -178,9 +178,9 @@ impl DirectoryLog {
     }
 }
 
-impl Log for DirectoryLog {
+impl Wal for DirectoryWal {
     fn begin(&self) -> u64 {
-        self.writer.logs().first().copied().unwrap_or(0)
+        self.writer.wals().first().copied().unwrap_or(0)
     }
 
     fn end(&self) -> u64 {

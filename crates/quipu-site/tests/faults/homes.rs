@@ -128,7 +128,7 @@ impl World {
         if let Some(heir) = heir {
             self.tell(|| format!("s{at} passes the home to {heir}"));
         }
-        self.hand_log_over(at);
+        self.hand_wal_over(at);
         self.stop(at);
         if is_drained {
             self.handed.killed = killed;

@@ -17,8 +17,8 @@ pub(crate) enum Misdeed {
     AcknowledgesEarly,
     /// Records are read although their checksum is wrong.
     MendsChecksums,
-    /// The log is shortened although a member still needs it.
-    DropsLog,
+    /// The WAL is shortened although a member still needs it.
+    DropsWal,
     /// The other site never hears which of its heartbeats have arrived, so that lost frames are not sent again.
     HidesArrivals,
     /// Frames of other sites are not passed on.
@@ -34,7 +34,7 @@ const MISDEEDS: [(Misdeed, &str, u64); 8] = [
     (Misdeed::ReusesIncarnation, "power cuts: lost tail, torn record", 300),
     (Misdeed::AcknowledgesEarly, "power cuts: lost tail, torn record", 300),
     (Misdeed::MendsChecksums, "damaged records", 300),
-    (Misdeed::DropsLog, "partitions", 300),
+    (Misdeed::DropsWal, "partitions", 300),
     (Misdeed::HidesArrivals, "lost, repeated and reordered messages", 300),
     (Misdeed::DropsPassedOn, "restored old folders", 300),
     (Misdeed::HidesStarts, "power cuts: lost tail, torn record", 1000),

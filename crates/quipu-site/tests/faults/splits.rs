@@ -1,4 +1,4 @@
-//! Halves of a cluster that forget each other. Once both have shortened their logs, only a merge of snapshots unites them.
+//! Halves of a cluster that forget each other. Once both have shortened their WALs, only a merge of snapshots unites them.
 
 use crate::world::World;
 

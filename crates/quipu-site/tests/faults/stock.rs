@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_site::{Log as _, Outcome, Site, Task};
+use quipu_site::{Outcome, Site, Task, Wal as _};
 use quipu_store::{Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
@@ -37,7 +37,7 @@ struct Sale {
     site: usize,
     key: usize,
     count: i64,
-    /// The end of the log with the sale.
+    /// The end of the WAL with the sale.
     position: u64,
 }
 
@@ -130,7 +130,7 @@ impl World {
         match reply {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
-                let position = self.places[at].directory.log.end();
+                let position = self.places[at].directory.wal.end();
                 self.trade.unsaved.push(Sale { site: at, key, count, position });
                 let left = self.trade.left(key);
                 let others = self.trade.waiting.values_mut().filter(|other| other.key == key);
@@ -151,7 +151,7 @@ impl World {
     /// Syncs sales and gifts, one of so many times.
     pub(crate) fn save_trade(&mut self, at: usize, one_of: u8) {
         let Place { directory, site, .. } = &self.places[at];
-        if site.as_ref().is_some_and(|site| site.has_unsynced_trade(&directory.log))
+        if site.as_ref().is_some_and(|site| site.has_unsynced_trade(&directory.wal))
             && self.rng.u8(..one_of) == 0
         {
             self.sync(at);
@@ -160,7 +160,7 @@ impl World {
 
     /// Delivers the replies to buyers whose sales are on disk.
     pub(crate) fn hand_over_pieces(&mut self, at: usize) {
-        let synced = self.places[at].directory.log.synced();
+        let synced = self.places[at].directory.wal.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced;
         for sale in self.trade.unsaved.extract_if(.., is_saved) {
             self.trade.counts[sale.key].sold += sale.count;

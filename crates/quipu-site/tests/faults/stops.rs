@@ -24,9 +24,9 @@ impl World {
         self.site(at).undrained_requests().next().is_none()
     }
 
-    /// Waits until the linked sites have the log of a site that stops.
-    pub(crate) fn hand_log_over(&mut self, at: usize) {
-        let end = quipu_site::Log::end(&self.places[at].directory.log);
+    /// Waits until the linked sites have the WAL of a site that stops.
+    pub(crate) fn hand_wal_over(&mut self, at: usize) {
+        let end = quipu_site::Wal::end(&self.places[at].directory.wal);
         self.run_until("the linked sites have the log", |world| {
             world.site(at).peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
         });

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 
 use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector};
-use quipu_site::{Effect, Input, Log as _, Now, ON_SHARED_LOG, Settings, Site};
+use quipu_site::{Effect, Input, Now, ON_SHARED_LOG, Settings, Site, Wal as _};
 use quipu_store::{FORMAT, Frame, OLDEST, Replies, Reply};
 
 use crate::classes::{Class, Clients, Event};
@@ -20,7 +20,7 @@ use crate::stock::Trade;
 /// Size of the chunks of a snapshot, small enough for changes between them.
 const CHUNK: usize = 100;
 
-/// Bytes of frames that a site remembers for a flush. What is on its way can be more, and is then read from the log. The log
+/// Bytes of frames that a site remembers for a flush. What is on its way can be more, and is then read from the WAL. The WAL
 /// is not kept for a site that was forgotten.
 const RECENT: usize = 1000;
 
@@ -243,7 +243,7 @@ impl World {
         }
     }
 
-    /// Appends the changes since the last commit to the log.
+    /// Appends the changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, at: usize) {
         let (incarnation, version) = (self.site(at).store.id(), self.site(at).store.version());
         let new = self.commit_frames(at);
@@ -256,12 +256,12 @@ impl World {
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
         let Place { directory, site, .. } = &mut self.places[at];
-        let from = directory.log.frames.len();
-        site.as_mut().expect("the site runs").commit(&mut directory.log, now);
+        let from = directory.wal.frames.len();
+        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
         directory.since(from)
     }
 
-    /// Records what new frames of the log mean for the history. `version` is that before them.
+    /// Records what new frames of the WAL mean for the history. `version` is that before them.
     fn note_frames(
         &mut self,
         at: usize,
@@ -278,7 +278,7 @@ impl World {
         }
     }
 
-    /// Makes the log durable, and acknowledges the operations in it.
+    /// Makes the WAL durable, and acknowledges the operations in it.
     pub(crate) fn sync(&mut self, at: usize) {
         self.commit(at);
         self.places[at].directory.sync();
@@ -302,8 +302,8 @@ impl World {
             (self.clocks(at), self.site(at).store.id(), self.site(at).store.version());
         let was_loading = self.site(at).is_loading();
         let Place { directory, site, .. } = &mut self.places[at];
-        let (from, mut effects) = (directory.log.frames.len(), Vec::new());
-        site.as_mut().expect("the site runs").step(input, &mut directory.log, now, &mut effects);
+        let (from, mut effects) = (directory.wal.frames.len(), Vec::new());
+        site.as_mut().expect("the site runs").step(input, &mut directory.wal, now, &mut effects);
         let new = directory.since(from);
         self.note_frames(at, new, incarnation, version);
         if self.site(at).store.id() != incarnation {
@@ -357,7 +357,7 @@ impl World {
             Effect::Answer(number, outcome) if self.serve_buyer(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
-            Effect::DropLogBefore(position) => self.places[at].directory.drop_log_before(position),
+            Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position),
             Effect::Tell(name, state) => {
                 self.has_merged |= state.ends_with("merging");
                 if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {
@@ -412,10 +412,10 @@ impl World {
         if !self.site(at).is_behind() {
             self.places[at].directory.note_caught_up();
         }
-        if self.misdeed == Some(Misdeed::DropsLog) {
+        if self.misdeed == Some(Misdeed::DropsWal) {
             let directory = &mut self.places[at].directory;
             let covered = directory.copied();
-            directory.drop_log_before(covered);
+            directory.drop_wal_before(covered);
         }
         if self.site(at).is_snapshotting() {
             self.step(at, Input::SnapshotRoom);
@@ -466,7 +466,7 @@ impl World {
         }
         let state = |at: usize| {
             let site = self.places[at].site.as_ref()?;
-            let (loads, begin) = (site.is_loading(), self.places[at].directory.log.begin());
+            let (loads, begin) = (site.is_loading(), self.places[at].directory.wal.begin());
             let links: Vec<_> =
                 site.peers().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| name).collect();
             Some(format!(

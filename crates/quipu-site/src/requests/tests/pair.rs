@@ -7,14 +7,14 @@ use quipu_store::{FORMAT, RESERVED, Replies, Reply, Store, play};
 use serde_bytes::ByteBuf;
 
 use crate::snapshots::tests::site;
-use crate::{CausalBuffer, Effect, Input, MemoryLog, Now, Opened, Outcome, Settings, Site, Task};
+use crate::{CausalBuffer, Effect, Input, MemoryWal, Now, Opened, Outcome, Settings, Site, Task};
 
 pub(super) const PARIS: usize = 0;
 pub(super) const TOKYO: usize = 1;
 
 pub(super) struct Pair {
     pub(super) sites: [Site; 2],
-    pub(super) logs: [MemoryLog; 2],
+    pub(super) wals: [MemoryWal; 2],
     pub(super) now: Now,
     /// The replies that have not been taken, by site and request.
     pub(super) answers: BTreeMap<(usize, u64), String>,
@@ -40,7 +40,7 @@ impl Pair {
                 .execute(&[b"HSET", RESERVED, hello.site.as_bytes(), b"there"], &mut Replies::default());
         }
         let now = Now { wall: 10_000, steady: 10_000 };
-        let mut pair = Self { sites, logs: Default::default(), now, answers: BTreeMap::new(), traffic: 0 };
+        let mut pair = Self { sites, wals: Default::default(), now, answers: BTreeMap::new(), traffic: 0 };
         pair.pass(300);
         pair.sites[PARIS].store.set_home(b"", "paris", true);
         pair.pass(300);
@@ -58,7 +58,7 @@ impl Pair {
         site.store.select(database).unwrap();
         site.store.execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
         site.store.select_all();
-        site.serve_waiting(&mut self.logs[at], self.now, &mut out);
+        site.serve_waiting(&mut self.wals[at], self.now, &mut out);
         self.carry_out(at, out);
         shown(&replies.take())
     }
@@ -118,7 +118,7 @@ impl Pair {
 
     pub(super) fn step(&mut self, at: usize, input: Input<'_>) -> Vec<Vec<u8>> {
         let mut out = Vec::new();
-        self.sites[at].step(input, &mut self.logs[at], self.now, &mut out);
+        self.sites[at].step(input, &mut self.wals[at], self.now, &mut out);
         self.carry_out(at, out)
     }
 

@@ -6,7 +6,7 @@ use quipu_store::Reply;
 
 use super::site;
 use crate::shared_log::{Ask, Posted, Told};
-use crate::{Effect, Input, MemoryLog, Now, Site, SnapshotStep};
+use crate::{Effect, Input, MemoryWal, Now, Site, SnapshotStep};
 
 #[derive(Default)]
 struct World {
@@ -21,7 +21,7 @@ struct World {
 
 struct Node {
     site: Site,
-    log: MemoryLog,
+    wal: MemoryWal,
     asks: VecDeque<Ask>,
     parts: VecDeque<Vec<u8>>,
     is_down: bool,
@@ -40,9 +40,9 @@ impl World {
     }
 
     fn add(&mut self, name: &str) -> usize {
-        let (site, log, asks, parts) =
-            (site(name, 0), MemoryLog::default(), VecDeque::new(), VecDeque::new());
-        self.nodes.push(Node { site, log, asks, parts, is_down: false, told: String::new() });
+        let (site, wal, asks, parts) =
+            (site(name, 0), MemoryWal::default(), VecDeque::new(), VecDeque::new());
+        self.nodes.push(Node { site, wal, asks, parts, is_down: false, told: String::new() });
         self.nodes.len() - 1
     }
 
@@ -68,7 +68,7 @@ impl World {
 
     fn step(&mut self, at: usize, input: Input<'_>) {
         let (node, mut out) = (&mut self.nodes[at], Vec::new());
-        node.site.step(input, &mut node.log, Now { wall: self.now, steady: self.now }, &mut out);
+        node.site.step(input, &mut node.wal, Now { wall: self.now, steady: self.now }, &mut out);
         for effect in out {
             match effect {
                 Effect::SharedLog(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),

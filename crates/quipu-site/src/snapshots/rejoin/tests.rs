@@ -2,13 +2,13 @@ use quipu_store::{Replies, Reply};
 
 use super::*;
 use crate::snapshots::tests::site;
-use crate::{Input, MemoryLog, SnapshotStep};
+use crate::{Input, MemoryWal, SnapshotStep};
 
 const NAMES: [&str; 4] = ["paris", "tokyo", "oslo", "rome"];
 
-/// Sites whose logs keep only what their members need.
+/// Sites whose WALs keep only what their members need.
 struct Cluster {
-    sites: Vec<(Site, MemoryLog)>,
+    sites: Vec<(Site, MemoryWal)>,
     rng: fastrand::Rng,
     now: u64,
     merges: usize,
@@ -23,8 +23,8 @@ impl Cluster {
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
-        let ((site, log), mut out) = (&mut self.sites[at], Vec::new());
-        site.step(input, log, Now { wall: self.now, steady: self.now }, &mut out);
+        let ((site, wal), mut out) = (&mut self.sites[at], Vec::new());
+        site.step(input, wal, Now { wall: self.now, steady: self.now }, &mut out);
         let index = |name: NodeName| NAMES.iter().position(|other| *other == name.as_str()).unwrap();
         for effect in out {
             match effect {
@@ -84,7 +84,7 @@ impl Cluster {
 #[test]
 fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
     for seed in 0..6 {
-        let sites = NAMES[..2 + seed % 3].iter().map(|name| (site(name), MemoryLog::default()));
+        let sites = NAMES[..2 + seed % 3].iter().map(|name| (site(name), MemoryWal::default()));
         let mut cluster =
             Cluster { sites: sites.collect(), rng: fastrand::Rng::with_seed(seed as u64), now: 1, merges: 0 };
         let count = cluster.sites.len();
@@ -100,8 +100,8 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
             cluster.call(at, &format!("SADD set {at}"));
         }
         cluster.run(20, halves, false);
-        for (_, log) in &mut cluster.sites {
-            *log = MemoryLog { begin: log.end(), frames: Vec::new() };
+        for (_, wal) in &mut cluster.sites {
+            *wal = MemoryWal { begin: wal.end(), frames: Vec::new() };
         }
         increments += cluster.run(150, |_, _| true, true);
         cluster.run(100, |_, _| true, false);
@@ -116,17 +116,17 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
     }
 }
 
-/// Oslo and rome have their content from snapshots, so only the logs of paris and tokyo have the frames.
+/// Oslo and rome have their content from snapshots, so only the WALs of paris and tokyo have the frames.
 #[test]
 fn sites_do_not_merge_while_a_member_may_have_the_frames() {
-    let sites = NAMES.iter().map(|name| (site(name), MemoryLog::default()));
+    let sites = NAMES.iter().map(|name| (site(name), MemoryWal::default()));
     let mut cluster = Cluster { sites: sites.collect(), rng: fastrand::Rng::with_seed(1), now: 1, merges: 0 };
     cluster.run(20, |_, _| true, false);
     let halves = |one: usize, other: usize| one % 2 == other % 2;
     let increments = cluster.run(10, halves, true);
     cluster.run(20, halves, false);
-    for (_, log) in &mut cluster.sites[2..] {
-        *log = MemoryLog { begin: log.end(), frames: Vec::new() };
+    for (_, wal) in &mut cluster.sites[2..] {
+        *wal = MemoryWal { begin: wal.end(), frames: Vec::new() };
     }
     cluster.run(100, |one, other| one + other == 5, false);
     assert!(cluster.sites[3].0.peer("oslo".into()).is_some_and(Peer::is_diverged));

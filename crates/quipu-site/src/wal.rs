@@ -1,26 +1,26 @@
-//! The log of a site, as the machine sees it.
+//! The WAL of a site, as the machine sees it.
 
 use quipu_store::Frame;
 
 /// The frames that a site knows, in the order in which it learned them. A position is an index or a file offset.
-pub trait Log {
+pub trait Wal {
     /// The position of the first frame that is kept.
     fn begin(&self) -> u64;
 
     /// The position after the last frame.
     fn end(&self) -> u64;
 
-    /// The position before which the log survives the end of the process.
+    /// The position before which the WAL survives the end of the process.
     fn written(&self) -> u64 {
         self.end()
     }
 
-    /// The position before which the log is as durable as clients expect.
+    /// The position before which the WAL is as durable as clients expect.
     fn durable(&self) -> u64 {
         self.written()
     }
 
-    /// The position before which the log is on disk.
+    /// The position before which the WAL is on disk.
     fn synced(&self) -> u64 {
         self.durable()
     }
@@ -32,7 +32,7 @@ pub trait Log {
     fn append(&mut self, frame: Frame, now: u64);
 }
 
-/// A frame in a log.
+/// A frame in a WAL.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
     /// The frame.
@@ -43,16 +43,16 @@ pub struct Entry<'a> {
     pub next: u64,
 }
 
-/// A log in memory.
+/// A WAL in memory.
 #[derive(Clone, Debug, Default)]
-pub struct MemoryLog {
+pub struct MemoryWal {
     /// The position of the first frame.
     pub begin: u64,
     /// The frames, each with the time at which it was added.
     pub frames: Vec<(Frame, u64)>,
 }
 
-impl Log for MemoryLog {
+impl Wal for MemoryWal {
     fn begin(&self) -> u64 {
         self.begin
     }
