@@ -198,8 +198,8 @@ impl Site {
             | Message::Stuck
             | Message::Clock(_)
             | Message::Diverged(_)
-            | Message::Wants { .. }
-            | Message::Gave { .. }
+            | Message::EscrowRequest { .. }
+            | Message::EscrowGrant { .. }
             | Message::Subscribers(_)
             | Message::Read(_) => {}
         }

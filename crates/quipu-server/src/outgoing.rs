@@ -188,7 +188,7 @@ impl Server {
             return;
         }
         let mut durable = self.log.disk().durable();
-        if self.site.has_unsynced_trade(&self.log) {
+        if self.site.has_unsynced_escrow(&self.log) {
             durable.done = durable.done.min(self.log.synced());
         }
         if self.config.fsync == Fsync::Log {

@@ -220,7 +220,7 @@ impl Server {
         self.tell_followers();
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.log);
         self.watch("aof-write", |server| server.log.write(is_urgent));
-        if self.site.has_unsynced_trade(&self.log) {
+        if self.site.has_unsynced_escrow(&self.log) {
             self.log.disk().sync();
         }
         self.wake_links(end);

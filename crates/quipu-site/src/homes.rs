@@ -113,7 +113,7 @@ impl Site {
 
     /// Returns true if the site can pass its homes on although its WAL cannot be written: it may send all its frames.
     pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
-        self.is_marked() && self.decides() && !self.has_unsynced_trade(wal)
+        self.is_marked() && self.decides() && !self.has_unsynced_escrow(wal)
     }
 
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,

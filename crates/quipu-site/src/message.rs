@@ -72,7 +72,7 @@ pub enum Message<'a> {
     /// has true for a pattern, the name and the number. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
     /// The other site has buyers for a stock and lacks chunks. Since format 5.
-    Wants {
+    EscrowRequest {
         /// The stored name.
         stock: &'a Bytes,
         /// The number of the question.
@@ -83,7 +83,7 @@ pub enum Message<'a> {
         more: i64,
     },
     /// The answer: the other site has given what it could. Since format 5.
-    Gave {
+    EscrowGrant {
         /// The stored name.
         stock: &'a Bytes,
         /// The number of the question.

@@ -277,7 +277,7 @@ impl Site {
             self.send_read(name, out);
             self.send_requests(name, now, out);
         }
-        self.trade(wal, now, out);
+        self.escrow(wal, now, out);
         self.ask_for_pieces(name, out);
         Ok(())
     }
@@ -425,10 +425,10 @@ impl Site {
                     self.receive_requests(incarnation, &version, before, requests);
                 }
             }
-            Message::Wants { stock, number, needed, more } => {
+            Message::EscrowRequest { stock, number, needed, more } => {
                 self.give_pieces(name, (stock, number, needed, more), wal, now, out);
             }
-            Message::Gave { stock, number, version } => {
+            Message::EscrowGrant { stock, number, version } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 self.note_answer(name, stock, number, version);
             }

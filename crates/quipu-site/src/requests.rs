@@ -244,9 +244,9 @@ impl Site {
     /// Returns the position up to which others may have this site's own frames. After a crash, a home must know its results.
     pub(crate) fn sendable(&mut self, wal: &impl Wal) -> u64 {
         let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
-        let trade = if self.has_unsynced_trade(wal) { wal.synced() } else { wal.end() };
-        self.requests.has_withheld |= results.min(trade) < wal.end();
-        results.min(trade)
+        let escrow = if self.has_unsynced_escrow(wal) { wal.synced() } else { wal.end() };
+        self.requests.has_withheld |= results.min(escrow) < wal.end();
+        results.min(escrow)
     }
 
     /// Forgets what a site has asked over a link that has ended. It asks again, and so does this one.

@@ -9,6 +9,7 @@ use quipu_store::{FrameError, Store};
 
 use crate::clock::Clock;
 use crate::confirmed::Confirmed;
+use crate::escrow::Escrow;
 use crate::homes::Readiness;
 use crate::peer::Peer;
 use crate::queue::Queue;
@@ -16,7 +17,6 @@ use crate::requests::{Outcome, Requests};
 use crate::shared_log::{Ask, ON_SHARED_LOG, SharedLog, Told};
 use crate::snapshots::Snapshots;
 use crate::tasks::Guard;
-use crate::trade::Trade;
 use crate::values::Asked;
 use crate::waiting::CausalBuffer;
 use crate::wal::Wal;
@@ -58,7 +58,7 @@ pub struct Site {
     pub(crate) queue: Queue,
     pub(crate) readiness: Readiness,
     pub(crate) guard: Option<Arc<dyn Guard>>,
-    pub(crate) trade: Trade,
+    pub(crate) escrow: Escrow,
     pub(crate) clock: Clock,
     /// The latest message about keys that were read here, and its number.
     pub(crate) read: (u64, Vec<u8>),
@@ -224,7 +224,7 @@ impl Site {
             queue: Queue::default(),
             readiness: Readiness::default(),
             guard: None,
-            trade: Trade::default(),
+            escrow: Escrow::default(),
             clock: Clock::default(),
             read: (0, Vec::new()),
             shared_log,
@@ -295,7 +295,7 @@ impl Site {
         for frame in self.store.take_frames() {
             wal.append(frame, now.steady);
         }
-        self.note_trade(wal);
+        self.note_escrow(wal);
     }
 
     /// Takes an event, and adds its effects to `out`.
@@ -305,7 +305,7 @@ impl Site {
             Input::Tick => {
                 self.tick(wal, now, out);
                 self.serve_requests(wal, now, out);
-                self.trade(wal, now, out);
+                self.escrow(wal, now, out);
                 self.tend_shared_log(wal, now, out);
                 return self.end_requests(now, out);
             }
@@ -321,12 +321,12 @@ impl Site {
             Input::SharedLog(told) => {
                 self.hear_shared_log(told, wal, now, out);
                 self.serve_requests(wal, now, out);
-                return self.trade(wal, now, out);
+                return self.escrow(wal, now, out);
             }
             Input::Received(name, message) => {
                 let result = self.receive(name, message, wal, now, out);
                 self.serve_requests(wal, now, out);
-                self.trade(wal, now, out);
+                self.escrow(wal, now, out);
                 (name, result)
             }
             Input::Room(name, room) => {

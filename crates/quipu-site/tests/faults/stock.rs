@@ -15,7 +15,7 @@ const KEYS: [&str; 2] = ["xs0", "xs1"];
 
 /// Everything that was added and sold.
 #[derive(Default)]
-pub(crate) struct Trade {
+pub(crate) struct Escrow {
     counts: [Counts; 2],
     /// Sales that are not on disk yet.
     unsaved: Vec<Sale>,
@@ -50,7 +50,7 @@ struct Buyer {
     added: i64,
 }
 
-impl Trade {
+impl Escrow {
     /// Returns the number of pieces that are certainly left.
     fn left(&self, key: usize) -> i64 {
         let Counts { added, sold, unknown } = self.counts[key];
@@ -71,8 +71,8 @@ impl World {
                 let reply = self.call(at, &format!("QUIPU.STOCK ADD {} {}", KEYS[key], 3 * count));
                 self.tell(|| format!("s{at}: adds {} to {} -> {reply:?}", 3 * count, KEYS[key]));
                 self.sync(at);
-                self.trade.counts[key].added += 3 * count;
-                let buyers = self.trade.waiting.values_mut().filter(|buyer| buyer.key == key);
+                self.escrow.counts[key].added += 3 * count;
+                let buyers = self.escrow.waiting.values_mut().filter(|buyer| buyer.key == key);
                 buyers.for_each(|buyer| buyer.added += 3 * count);
             }
             2 => {
@@ -89,22 +89,22 @@ impl World {
         let args =
             ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()].map(|arg| ByteBuf::from(arg.as_bytes()));
         let task = Task { key: ByteBuf::from(KEYS[key]), commands: vec![args.into()], ..Task::default() };
-        let (now, buyer) = (self.clocks(at), Buyer { key, count, least: self.trade.left(key), added: 0 });
+        let (now, buyer) = (self.clocks(at), Buyer { key, count, least: self.escrow.left(key), added: 0 });
         let result = self.site(at).wait(task, now);
         match result {
             Ok(reply) => self.end_purchase(at, buyer, &reply),
             Err(number) => {
                 self.tell(|| format!("s{at}: {count} of {} are wanted ({number})", KEYS[key]));
-                self.trade.waiting.insert((at, number), buyer);
+                self.escrow.waiting.insert((at, number), buyer);
             }
         }
     }
 
     /// A buyer that waits closes its connection.
     fn leave_shop(&mut self, at: usize) {
-        let first = self.trade.waiting.range((at, 0)..=(at, u64::MAX)).next().map(|(asked, _)| *asked);
+        let first = self.escrow.waiting.range((at, 0)..=(at, u64::MAX)).next().map(|(asked, _)| *asked);
         if let Some(asked) = first {
-            self.trade.waiting.remove(&asked);
+            self.escrow.waiting.remove(&asked);
             self.site(at).abandon(asked.1);
             self.tell(|| format!("s{at}: the buyer of {} leaves", asked.1));
         }
@@ -112,7 +112,7 @@ impl World {
 
     /// Ends the wait of a buyer. Returns false if the request is another one.
     pub(crate) fn serve_buyer(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
-        let Some(buyer) = self.trade.waiting.remove(&(at, number)) else { return false };
+        let Some(buyer) = self.escrow.waiting.remove(&(at, number)) else { return false };
         match outcome {
             Outcome::Reply(reply) => self.end_purchase(at, buyer, reply),
             // The site has received all content from another one.
@@ -131,15 +131,15 @@ impl World {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
                 let position = self.places[at].directory.wal.end();
-                self.trade.unsaved.push(Sale { site: at, key, count, position });
-                let left = self.trade.left(key);
-                let others = self.trade.waiting.values_mut().filter(|other| other.key == key);
+                self.escrow.unsaved.push(Sale { site: at, key, count, position });
+                let left = self.escrow.left(key);
+                let others = self.escrow.waiting.values_mut().filter(|other| other.key == key);
                 others.for_each(|other| other.least = other.least.min(left - other.added));
             }
             Some(Reply::Error(error)) if error.starts_with("SOLDOUT") => {
                 // Nobody can sell the part of a copied directory or a forgotten site.
                 let is_whole = !matches!(self.class.event, Event::Backup | Event::Twin | Event::Forget);
-                if is_whole && least.min(self.trade.left(key) - added) >= count {
+                if is_whole && least.min(self.escrow.left(key) - added) >= count {
                     self.problem.get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
             }
@@ -149,9 +149,9 @@ impl World {
     }
 
     /// Syncs sales and gifts, one of so many times.
-    pub(crate) fn save_trade(&mut self, at: usize, one_of: u8) {
+    pub(crate) fn save_escrow(&mut self, at: usize, one_of: u8) {
         let Place { directory, site, .. } = &self.places[at];
-        if site.as_ref().is_some_and(|site| site.has_unsynced_trade(&directory.wal))
+        if site.as_ref().is_some_and(|site| site.has_unsynced_escrow(&directory.wal))
             && self.rng.u8(..one_of) == 0
         {
             self.sync(at);
@@ -162,17 +162,17 @@ impl World {
     pub(crate) fn hand_over_pieces(&mut self, at: usize) {
         let synced = self.places[at].directory.wal.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced;
-        for sale in self.trade.unsaved.extract_if(.., is_saved) {
-            self.trade.counts[sale.key].sold += sale.count;
+        for sale in self.escrow.unsaved.extract_if(.., is_saved) {
+            self.escrow.counts[sale.key].sold += sale.count;
         }
     }
 
     /// Ends the connections to a site that stops.
     pub(crate) fn close_shop(&mut self, at: usize) {
         self.hand_over_pieces(at);
-        self.trade.waiting.retain(|(one, _), _| *one != at);
-        for sale in self.trade.unsaved.extract_if(.., |sale| sale.site == at) {
-            self.trade.counts[sale.key].unknown += sale.count;
+        self.escrow.waiting.retain(|(one, _), _| *one != at);
+        for sale in self.escrow.unsaved.extract_if(.., |sale| sale.site == at) {
+            self.escrow.counts[sale.key].unknown += sale.count;
         }
     }
 
@@ -180,11 +180,11 @@ impl World {
     fn serve_buyers(&mut self) -> Result<(), String> {
         for _ in 0..50 {
             self.calm()?;
-            if self.trade.waiting.is_empty() {
+            if self.escrow.waiting.is_empty() {
                 return Ok(());
             }
         }
-        Err(format!("nobody serves {:?}", self.trade.waiting.keys()))
+        Err(format!("nobody serves {:?}", self.escrow.waiting.keys()))
     }
 
     /// Waits until all sites are linked to each other. Until then, a buyer may be refused.
@@ -218,7 +218,7 @@ impl World {
                 }
             }
             self.running().into_iter().for_each(|at| self.sync(at));
-            let counts = self.trade.counts[key];
+            let counts = self.escrow.counts[key];
             let Counts { added, sold, unknown } = counts;
             let rest = self.site(at).store.stock(name.as_bytes());
             if rest.left() > 0 {

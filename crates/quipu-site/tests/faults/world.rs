@@ -15,7 +15,7 @@ use crate::history::History;
 use crate::homes::Handed;
 use crate::misdeeds::Misdeed;
 use crate::shared_log::SharedLog;
-use crate::stock::Trade;
+use crate::stock::Escrow;
 
 /// Size of the chunks of a snapshot, small enough for changes between them.
 const CHUNK: usize = 100;
@@ -36,7 +36,7 @@ pub(crate) struct World {
     pub(crate) places: Vec<Place>,
     pub(crate) history: History,
     pub(crate) handed: Handed,
-    pub(crate) trade: Trade,
+    pub(crate) escrow: Escrow,
     /// Values that had expired: no site showed them any more, although all sites knew them.
     pub(crate) expired: BTreeSet<(usize, usize)>,
     pub(crate) shared_log: SharedLog,
@@ -87,7 +87,7 @@ impl World {
             places: Vec::new(),
             history: History::default(),
             handed: Handed::default(),
-            trade: Trade::default(),
+            escrow: Escrow::default(),
             expired: BTreeSet::new(),
             shared_log: SharedLog::default(),
             network: Vec::new(),
@@ -426,7 +426,7 @@ impl World {
                 self.step(at, Input::Room(name, CHUNK * 100));
             }
         }
-        self.save_trade(at, 4);
+        self.save_escrow(at, 4);
     }
 
     /// Ends all faults and waits until all sites have the same version.
@@ -449,7 +449,7 @@ impl World {
             }
             for at in self.running() {
                 self.round(at);
-                self.save_trade(at, 1);
+                self.save_escrow(at, 1);
             }
             while self.deliver() {}
             let running = self.running();

@@ -26,9 +26,9 @@ const SILENCE: u64 = 2000;
 /// Time within which a site that asks again is given more than it needs, in milliseconds.
 const BUSY: u64 = 10_000;
 
-/// The stocks for which this site has buyers, and its trade with other sites.
+/// The stocks for which this site has buyers, and its escrow with other sites.
 #[derive(Default)]
-pub(crate) struct Trade {
+pub(crate) struct Escrow {
     /// The latest questions about each stock, by stored name.
     rounds: BTreeMap<Vec<u8>, Round>,
     last: u64,
@@ -61,47 +61,47 @@ enum Answer {
 impl Site {
     /// Returns true if buyers wait for other sites.
     pub fn has_buyers(&self) -> bool {
-        !self.trade.rounds.is_empty()
+        !self.escrow.rounds.is_empty()
     }
 
     /// Returns true if the WAL has sales or gifts that are not on disk.
-    pub fn has_unsynced_trade(&self, wal: &impl Wal) -> bool {
-        self.trade.traded > 0 && self.trade.traded > wal.synced()
+    pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
+        self.escrow.traded > 0 && self.escrow.traded > wal.synced()
     }
 
     /// Notes that everything which was sold or given away is in the WAL.
-    pub(crate) fn note_trade(&mut self, wal: &impl Wal) {
+    pub(crate) fn note_escrow(&mut self, wal: &impl Wal) {
         if self.store.take_traded() {
-            self.trade.traded = wal.end();
+            self.escrow.traded = wal.end();
         }
     }
 
     /// Notes that a client waits for pieces of a stock.
     pub(crate) fn await_pieces(&mut self, name: &[u8]) {
-        self.trade.rounds.entry(name.to_vec()).or_default();
+        self.escrow.rounds.entry(name.to_vec()).or_default();
     }
 
     /// Returns the error for a buyer if there is no other site that could be asked.
     pub(crate) fn refuse_at_once(&self, name: &[u8], wanted: i64) -> Option<Vec<u8>> {
-        let is_alone = self.decides() && self.traders().next().is_none();
+        let is_alone = self.decides() && self.suppliers().next().is_none();
         let refusal = self.store.stock(name).refusal(wanted, |_| false).filter(|_| is_alone);
         refusal.map(|refusal| error(&refusal))
     }
 
     /// Refuses the buyers for whom there are too few pieces, and begins the next round for the others.
-    pub(crate) fn trade(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+    pub(crate) fn escrow(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
         let mut has_decided = false;
-        for (name, round) in std::mem::take(&mut self.trade.rounds) {
+        for (name, round) in std::mem::take(&mut self.escrow.rounds) {
             let buyers = self.buyers(&name);
             if buyers.is_empty() {
                 if now.steady - round.since < BUSY {
-                    self.trade.rounds.insert(name, round);
+                    self.escrow.rounds.insert(name, round);
                 }
                 continue;
             }
             // A site that does not have what the linked ones know may not even know all members.
             if !self.decides() || !self.is_over(&round, now) {
-                self.trade.rounds.insert(name, round);
+                self.escrow.rounds.insert(name, round);
                 continue;
             }
             let stock = self.store.stock(&name);
@@ -121,7 +121,7 @@ impl Site {
             }
             let next =
                 if wanted > 0 { self.next_round(&round, (wanted - stock.here).max(0), now) } else { round };
-            self.trade.rounds.insert(name, next);
+            self.escrow.rounds.insert(name, next);
         }
         if has_decided {
             self.commit_results(wal, now);
@@ -130,11 +130,11 @@ impl Site {
 
     /// Sends the questions that a site has to receive now.
     pub(crate) fn ask_for_pieces(&mut self, site: NodeName, out: &mut Vec<Effect>) {
-        for (name, round) in &mut self.trade.rounds {
+        for (name, round) in &mut self.escrow.rounds {
             let Some(answer @ Answer::Unsent) = round.asked.get_mut(&site) else { continue };
             *answer = Answer::Awaited;
             let (number, needed, more) = (round.number, round.needed, round.more);
-            let message = Message::Wants { stock: Bytes::new(name), number, needed, more };
+            let message = Message::EscrowRequest { stock: Bytes::new(name), number, needed, more };
             out.push(Effect::Send(site, message.encode()));
         }
     }
@@ -158,13 +158,13 @@ impl Site {
             self.commit(wal, now);
         }
         let version = wire::encode(&self.store.frontier());
-        let message = Message::Gave { stock: Bytes::new(name), number, version: Bytes::new(&version) };
+        let message = Message::EscrowGrant { stock: Bytes::new(name), number, version: Bytes::new(&version) };
         out.push(Effect::Send(site, message.encode()));
     }
 
     /// Gives all pieces of the stocks at some cells of the store to another site. Returns false if there is none that can take them.
     pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
-        let heir = self.traders().max_by_key(|site| self.peer(*site).map(Peer::known));
+        let heir = self.suppliers().max_by_key(|site| self.peer(*site).map(Peer::known));
         let mut stocks = self.store.own_stocks(cells).into_iter();
         stocks.all(|(name, pieces)| {
             heir.is_some_and(|heir| self.store.give_stock(&name, pieces, heir.as_str()))
@@ -173,23 +173,30 @@ impl Site {
 
     /// Notes the answer of a site, which has given what it could up to this version.
     pub(crate) fn note_answer(&mut self, site: NodeName, name: &[u8], number: u64, version: VersionVector) {
-        let round = self.trade.rounds.get_mut(name).filter(|round| round.number == number);
+        let round = self.escrow.rounds.get_mut(name).filter(|round| round.number == number);
         if let Some(answer) = round.and_then(|round| round.asked.get_mut(&site)) {
             *answer = Answer::Given(version);
         }
     }
 
     /// Returns the linked sites that can be asked.
-    fn traders(&self) -> impl Iterator<Item = NodeName> {
+    fn suppliers(&self) -> impl Iterator<Item = NodeName> {
         self.peers().filter(|(_, peer)| peer.is_linked() && peer.reads() >= AWAY).map(|(name, _)| name)
     }
 
     fn next_round(&mut self, previous: &Round, needed: i64, now: Now) -> Round {
-        self.trade.last += 1;
+        self.escrow.last += 1;
         let is_busy = previous.number > 0 && now.steady - previous.since < BUSY;
         let more = if is_busy { previous.more.saturating_mul(2).max(needed) } else { 0 };
-        let asked = self.traders().map(|site| (site, Answer::Unsent)).collect();
-        Round { number: self.trade.last, since: now.steady, newest: self.queue.newest(), needed, more, asked }
+        let asked = self.suppliers().map(|site| (site, Answer::Unsent)).collect();
+        Round {
+            number: self.escrow.last,
+            since: now.steady,
+            newest: self.queue.newest(),
+            needed,
+            more,
+            asked,
+        }
     }
 
     /// Returns true if all linked sites have answered, or their time is over.
@@ -248,7 +255,7 @@ mod tests {
         let mut out = Vec::new();
         paris.give_pieces("oslo".into(), (b"tickets", 1, 5, 0), &mut wal, Now::default(), &mut out);
         let Some(Effect::Send(_, message)) = out.pop() else { panic!("no answer") };
-        let Some(Message::Gave { version, .. }) = Message::decode(&message) else {
+        let Some(Message::EscrowGrant { version, .. }) = Message::decode(&message) else {
             panic!("another message")
         };
         assert!(wire::decode::<VersionVector>(version).unwrap().includes(&tokyo.store.version()));
