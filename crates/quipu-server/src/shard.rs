@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, Effect, Outcome, Site, Task};
+use quipu_site::{Effect, EngineRequest, Outcome, Site, Task};
 use quipu_store::{Lookups, lean};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
@@ -44,8 +44,8 @@ pub(crate) struct Shard {
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedSender<String>,
     /// Requests to the engine of the shared log, and the other end for the task that carries them out.
-    pub(crate) asks: UnboundedSender<Ask>,
-    pub(crate) asked: Option<UnboundedReceiver<Ask>>,
+    pub(crate) asks: UnboundedSender<EngineRequest>,
+    pub(crate) asked: Option<UnboundedReceiver<EngineRequest>>,
     pub(crate) session: Weak<Session>,
     /// Published messages for read replicas.
     pub(crate) readers: Rc<crate::link::Feed>,

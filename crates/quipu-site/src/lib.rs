@@ -83,7 +83,7 @@ pub use homes::{HomeState, Place, SEVERAL};
 pub use message::{Class, Divergence, Hello, Message};
 pub use peer::{Backlog, Peer};
 pub use requests::Outcome;
-pub use shared_log::{Ask, ON_SHARED_LOG, Posted, READERS, Told};
+pub use shared_log::{EngineReply, EngineRequest, ON_SHARED_LOG, READERS, StoredMessage};
 pub use site::{
     CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
 };

@@ -36,7 +36,7 @@ use crate::Site;
 use crate::progress::Progress;
 use crate::site::{Effect, Now, Reason};
 use crate::wal::Wal;
-pub use engine::{Ask, Posted, Told};
+pub use engine::{EngineReply, EngineRequest, StoredMessage};
 pub(crate) use heartbeats::HEARTBEATS;
 
 use heartbeats::Heartbeats;
@@ -240,7 +240,7 @@ impl SharedLog {
     /// Appends the next part of the content that is under way. Returns false if there is none.
     fn append(&mut self, now: Now, out: &mut Vec<Effect>) -> bool {
         let Some(part) = self.outgoing.next(now.steady) else { return false };
-        out.push(Effect::SharedLog(Ask::Append(self.own, part)));
+        out.push(Effect::SharedLog(EngineRequest::Append(self.own, part)));
         true
     }
 
@@ -253,17 +253,17 @@ impl SharedLog {
     }
 
     /// Notes the next message, and returns the content that it completes.
-    fn complete(&mut self, posted: &Posted, sum: u32, now: Now) -> Option<Vec<u8>> {
-        if posted.position > self.read.0 + 1 {
-            self.note_removed(posted.position - 1);
+    fn complete(&mut self, stored: &StoredMessage, sum: u32, now: Now) -> Option<Vec<u8>> {
+        if stored.position > self.read.0 + 1 {
+            self.note_removed(stored.position - 1);
             self.parts = Incoming::default();
         }
-        self.read = (posted.position, Some(sum));
-        self.grown += posted.message.len() as u64;
-        match self.parts.add(posted, now.steady) {
+        self.read = (stored.position, Some(sum));
+        self.grown += stored.message.len() as u64;
+        match self.parts.add(stored, now.steady) {
             Received::Content(content) => return Some(content),
             Received::Incomplete => {}
-            Received::Orphan => self.note_removed(posted.position),
+            Received::Orphan => self.note_removed(stored.position),
         }
         None
     }
@@ -278,15 +278,15 @@ impl Site {
     /// Takes an answer of the engine.
     pub(crate) fn hear_shared_log(
         &mut self,
-        told: Told<'_>,
+        reply: EngineReply<'_>,
         wal: &mut impl Wal,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
         let Some(shared_log) = &mut self.shared_log else { return };
-        match told {
-            Told::Failed => shared_log.end_session(now.steady + self.rng.u64(AGAIN)),
-            Told::Began { first, last, own } => {
+        match reply {
+            EngineReply::Failed => shared_log.end_session(now.steady + self.rng.u64(AGAIN)),
+            EngineReply::Began { first, last, own } => {
                 shared_log.begin_progress(now);
                 if shared_log.read.0 > last || shared_log.read.0 < first {
                     shared_log.forget(now);
@@ -299,7 +299,7 @@ impl Site {
                 if shared_log.only_reads {
                     // A snapshot can cover the last message.
                     (shared_log.stage, shared_log.fence) = (Stage::Choosing, last + 1);
-                    return out.push(Effect::SharedLog(Ask::Load));
+                    return out.push(Effect::SharedLog(EngineRequest::Load));
                 }
                 let founded = if last == 0 { self.rng.u64(1..) } else { 0 };
                 let content = self.shared_log_head(founded);
@@ -307,12 +307,12 @@ impl Site {
                     shared_log.append_all(content, VersionVector::default(), now, out)
                 });
             }
-            Told::Appended(position) => self.note_appended(position, wal, now, out),
-            Told::Read(messages) => self.read_shared_log(messages, wal, now, out),
-            Told::Part(part) => self.load(part, wal, now, out),
-            Told::Saved => self.go_on_saving(wal, now, out),
-            Told::Room => self.publish(wal, now, out),
-            Told::Removed(position) => shared_log.note_removed(position),
+            EngineReply::Appended(position) => self.note_appended(position, wal, now, out),
+            EngineReply::Read(messages) => self.read_shared_log(messages, wal, now, out),
+            EngineReply::Part(part) => self.load(part, wal, now, out),
+            EngineReply::Saved => self.go_on_saving(wal, now, out),
+            EngineReply::Room => self.publish(wal, now, out),
+            EngineReply::Removed(position) => shared_log.note_removed(position),
         }
     }
 
@@ -325,7 +325,7 @@ impl Site {
         let Some(shared_log) = &mut self.shared_log else { return };
         if shared_log.stage == Stage::Away && now.steady >= shared_log.next {
             shared_log.stage = Stage::Beginning;
-            out.push(Effect::SharedLog(Ask::Begin));
+            out.push(Effect::SharedLog(EngineRequest::Begin));
         }
         if shared_log.is_open() {
             shared_log.parts.drop_abandoned(now.steady);
@@ -370,7 +370,7 @@ impl Site {
         }
         if shared_log.stage == Stage::Fencing {
             (shared_log.stage, shared_log.fence) = (Stage::Choosing, position);
-            out.push(Effect::SharedLog(Ask::Load));
+            out.push(Effect::SharedLog(EngineRequest::Load));
         }
         // Clients may wait for this.
         out.push(Effect::Confirmed);
@@ -406,27 +406,33 @@ impl Site {
         }
     }
 
-    fn read_shared_log(&mut self, messages: &[Posted], wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        for posted in messages {
-            let sum = crc32fast::hash(&posted.message);
+    fn read_shared_log(
+        &mut self,
+        messages: &[StoredMessage],
+        wal: &mut impl Wal,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        for stored in messages {
+            let sum = crc32fast::hash(&stored.message);
             let Some(shared_log) = &mut self.shared_log else { return };
-            if posted.position == shared_log.read.0 && shared_log.read.1.is_some_and(|before| before != sum) {
+            if stored.position == shared_log.read.0 && shared_log.read.1.is_some_and(|before| before != sum) {
                 let is_copied = shared_log
                     .last_snapshot
                     .as_ref()
-                    .is_some_and(|last_snapshot| last_snapshot.position == posted.position);
+                    .is_some_and(|last_snapshot| last_snapshot.position == stored.position);
                 shared_log.forget(now);
                 (shared_log.is_snapshot_ahead, shared_log.loss.read) = (is_copied, 0);
                 return shared_log.end_session(now.steady);
             }
-            if posted.position <= shared_log.read.0 {
+            if stored.position <= shared_log.read.0 {
                 continue;
             }
-            if posted.position == 1 {
-                shared_log.founder = Some(posted.site);
+            if stored.position == 1 {
+                shared_log.founder = Some(stored.site);
             }
-            shared_log.heartbeats.note_site(posted.site, self.store.now());
-            let Some(content) = shared_log.complete(posted, sum, now) else { continue };
+            shared_log.heartbeats.note_site(stored.site, self.store.now());
+            let Some(content) = shared_log.complete(stored, sum, now) else { continue };
             if let Err(reason) = self.learn_all(&content, wal, now) {
                 out.push(Effect::Tell(NodeName::new("log"), reason.text.into()));
                 // An operator must act.
@@ -437,7 +443,7 @@ impl Site {
         self.arrive(now, out);
         self.open_if_complete();
         let after = self.shared_log.as_ref().filter(|shared_log| shared_log.stage >= Stage::Reading);
-        out.extend(after.map(|shared_log| Effect::SharedLog(Ask::Read(shared_log.read.0))));
+        out.extend(after.map(|shared_log| Effect::SharedLog(EngineRequest::Read(shared_log.read.0))));
     }
 
     /// Applies the frames of a message.

@@ -14,7 +14,7 @@ use crate::homes::Readiness;
 use crate::peer::Peer;
 use crate::queue::Queue;
 use crate::requests::{Outcome, Requests};
-use crate::shared_log::{Ask, ON_SHARED_LOG, SharedLog, Told};
+use crate::shared_log::{EngineReply, EngineRequest, ON_SHARED_LOG, SharedLog};
 use crate::snapshots::Snapshots;
 use crate::tasks::Guard;
 use crate::values::Asked;
@@ -122,7 +122,7 @@ pub enum Input<'a> {
     /// More memory is used than allowed, or no longer.
     Full(bool),
     /// The engine of the shared log has answered, or there may be frames for it.
-    SharedLog(Told<'a>),
+    SharedLog(EngineReply<'a>),
 }
 
 /// A request of the machine to its world.
@@ -155,7 +155,7 @@ pub enum Effect {
     /// Tell the operator the state of the link to a site, unless that is the latest known state.
     Tell(NodeName, Cow<'static, str>),
     /// Ask the engine of the shared log.
-    SharedLog(Ask),
+    SharedLog(EngineRequest),
 }
 
 /// The state of a link over which both sites know the same.
@@ -318,8 +318,8 @@ impl Site {
                 return;
             }
             Input::Unlinked(name) => return self.unlink(name),
-            Input::SharedLog(told) => {
-                self.hear_shared_log(told, wal, now, out);
+            Input::SharedLog(reply) => {
+                self.hear_shared_log(reply, wal, now, out);
                 self.serve_requests(wal, now, out);
                 return self.escrow(wal, now, out);
             }

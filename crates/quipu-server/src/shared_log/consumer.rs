@@ -10,7 +10,7 @@ use async_nats::jetstream::{self, Context};
 use async_nats::{Client, Message, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
 use quipu_crdt::NodeName;
-use quipu_site::Posted;
+use quipu_site::StoredMessage;
 
 use super::error::{Error, Kind, failed};
 use super::nats::site_of;
@@ -68,7 +68,7 @@ impl Consumer {
     }
 
     /// Waits for the next messages.
-    pub(super) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<Posted>, Error> {
+    pub(super) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, Error> {
         let mut posted = Vec::new();
         while posted.is_empty() {
             let mut next = traffic.wait(self.next()).await?;
@@ -100,7 +100,7 @@ impl Consumer {
     }
 
     /// Returns the message of the log, or `None` for a status.
-    fn take(&mut self, message: Message) -> Result<Option<Posted>, Error> {
+    fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, Error> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {
             StatusCode::OK => {}
@@ -128,7 +128,7 @@ impl Consumer {
         }
         self.position = info.stream_sequence;
         let site = NodeName::new(&site_of(message.subject.rsplit('.').next().unwrap_or_default()));
-        Ok(Some(Posted { position: self.position, site, message: message.payload.to_vec() }))
+        Ok(Some(StoredMessage { position: self.position, site, message: message.payload.to_vec() }))
     }
 }
 

@@ -23,7 +23,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use async_nats::Subject;
-use quipu_site::{Ask, IN_SYNC, Input, ON_SHARED_LOG, Told, Wal};
+use quipu_site::{EngineReply, EngineRequest, IN_SYNC, Input, ON_SHARED_LOG, Wal};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -104,7 +104,7 @@ pub(crate) async fn serve(server: Rc<Handle>) {
     let (mut session, mut was_down) = (None::<Rc<Session>>, false);
     spawn(offer_room(Rc::clone(&server)));
     while let Some(ask) = asks.recv().await {
-        if ask == Ask::Begin {
+        if ask == EngineRequest::Begin {
             if let Some(session) = session.take() {
                 session.finish();
                 stall_readers(&server, false);
@@ -132,7 +132,7 @@ async fn offer_room(server: Rc<Handle>) {
     // The sender lives as long as the server.
     while news.changed().await.is_ok() {
         wait_for_script(&server).await;
-        server.borrow_mut().step(Input::SharedLog(Told::Room));
+        server.borrow_mut().step(Input::SharedLog(EngineReply::Room));
     }
 }
 
@@ -166,14 +166,14 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<R
                 session.spawn(server, readers::publish_all(Rc::clone(server), Rc::clone(&session)));
                 session.spawn(server, directory::exchange(Rc::clone(server), Rc::clone(&session)));
             }
-            tell(server, Told::Began { first, last, own }).await;
-            tell(server, Told::Removed(removed)).await;
+            tell(server, EngineReply::Began { first, last, own }).await;
+            tell(server, EngineReply::Removed(removed)).await;
             Some(session)
         }
         Err(error) => {
             server.borrow_mut().reports.state(PLACE, &error.to_string());
             stall_readers(server, true);
-            tell(server, Told::Failed).await;
+            tell(server, EngineReply::Failed).await;
             None
         }
     }
@@ -185,7 +185,7 @@ async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
         loop {
             sleep(CHECK_INTERVAL).await;
             let removed = session.engine.check().await?;
-            tell(&server, Told::Removed(removed)).await;
+            tell(&server, EngineReply::Removed(removed)).await;
         }
     };
     tokio::select! {
@@ -194,8 +194,8 @@ async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
     }
 }
 
-async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) -> Result<(), Error> {
-    let is_append = matches!(ask, Ask::Append(..));
+async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: EngineRequest) -> Result<(), Error> {
+    let is_append = matches!(ask, EngineRequest::Append(..));
     let answer = session.engine.carry_out(ask).await?;
     // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
     while server.borrow().log.disk().has_problem() && !is_append {
@@ -206,7 +206,7 @@ async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: Ask) -> Result
 }
 
 /// Passes an answer to the site's machine. The store must not change before the end of a script.
-async fn tell(server: &Rc<Handle>, told: Told<'_>) {
+async fn tell(server: &Rc<Handle>, told: EngineReply<'_>) {
     wait_for_script(server).await;
     server.borrow_mut().step(Input::SharedLog(told));
 }
@@ -322,7 +322,7 @@ impl Session {
             if is_news {
                 server.borrow_mut().reports.state(PLACE, &error.to_string());
             }
-            tell(server, Told::Failed).await;
+            tell(server, EngineReply::Failed).await;
         }
     }
 }

@@ -10,7 +10,7 @@ use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServer
 use futures_util::StreamExt;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, Posted, Told};
+use quipu_site::{EngineReply, EngineRequest, StoredMessage};
 use tokio::sync::{Mutex, watch};
 
 use super::bucket::Bucket;
@@ -47,7 +47,7 @@ const TWIN: &str = "two sites have the same name: give each its own with --site"
 /// An answer, with its content.
 pub(super) enum Answer {
     Appended(u64),
-    Read(Vec<Posted>),
+    Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
     /// The request needs no answer.
@@ -55,13 +55,13 @@ pub(super) enum Answer {
 }
 
 impl Answer {
-    pub(super) fn as_told(&self) -> Told<'_> {
+    pub(super) fn as_told(&self) -> EngineReply<'_> {
         match self {
-            Self::Appended(position) => Told::Appended(*position),
-            Self::Read(messages) => Told::Read(messages),
-            Self::Part(part) => Told::Part(part.as_deref()),
-            Self::Saved => Told::Saved,
-            Self::Trimmed => Told::Room,
+            Self::Appended(position) => EngineReply::Appended(*position),
+            Self::Read(messages) => EngineReply::Read(messages),
+            Self::Part(part) => EngineReply::Part(part.as_deref()),
+            Self::Saved => EngineReply::Saved,
+            Self::Trimmed => EngineReply::Room,
         }
     }
 }
@@ -304,14 +304,14 @@ impl Engine {
         self.traffic.wait(own).await
     }
 
-    pub(super) async fn carry_out(&self, ask: Ask) -> Result<Answer, Error> {
+    pub(super) async fn carry_out(&self, ask: EngineRequest) -> Result<Answer, Error> {
         match ask {
-            Ask::Append(after, message) => self.append(after, message).await.map(Answer::Appended),
-            Ask::Read(after) => self.read(after).await.map(Answer::Read),
-            Ask::Begin | Ask::Load => self.bucket.load().await.map(Answer::Part),
-            Ask::LoadMore => self.bucket.load_more().await.map(Answer::Part),
-            Ask::Save(step) => self.bucket.save(step).await.map(|()| Answer::Saved),
-            Ask::Trim(before) => {
+            EngineRequest::Append(after, message) => self.append(after, message).await.map(Answer::Appended),
+            EngineRequest::Read(after) => self.read(after).await.map(Answer::Read),
+            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(Answer::Part),
+            EngineRequest::LoadMore => self.bucket.load_more().await.map(Answer::Part),
+            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| Answer::Saved),
+            EngineRequest::Trim(before) => {
                 let purge = self.stream.purge().sequence(before);
                 self.traffic
                     .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
@@ -334,7 +334,7 @@ impl Engine {
         }
     }
 
-    async fn read(&self, after: u64) -> Result<Vec<Posted>, Error> {
+    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, Error> {
         let mut reading = self.reading.lock().await;
         let consumer = if let Some(consumer) = reading.take().filter(|consumer| consumer.position == after) {
             consumer

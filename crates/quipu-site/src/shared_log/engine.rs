@@ -6,7 +6,7 @@ use crate::site::SnapshotStep;
 
 /// A request to the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum EngineRequest {
     /// Begin a session. The world no longer answers earlier requests.
     Begin,
     /// Append a message of this site if its last one has this position. 0 means that the shared log has none.
@@ -25,7 +25,7 @@ pub enum Ask {
 
 /// An answer of the engine.
 #[derive(Clone, Copy, Debug)]
-pub enum Told<'a> {
+pub enum EngineReply<'a> {
     /// The session has begun.
     Began {
         /// The position of the first message that the shared log still has, or the next position if it has none.
@@ -38,7 +38,7 @@ pub enum Told<'a> {
     /// The message has this position.
     Appended(u64),
     /// The next messages.
-    Read(&'a [Posted]),
+    Read(&'a [StoredMessage]),
     /// A part of the snapshot, or `None` if there is no snapshot.
     Part(Option<&'a [u8]>),
     /// The step of the snapshot is written.
@@ -53,7 +53,7 @@ pub enum Told<'a> {
 
 /// A message of the shared log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Posted {
+pub struct StoredMessage {
     /// The position, which grows by 1 from message to message.
     pub position: u64,
     /// The site.

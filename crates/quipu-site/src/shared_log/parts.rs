@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use super::{BATCH, MAX_MESSAGE, Posted};
+use super::{BATCH, MAX_MESSAGE, StoredMessage};
 
 /// The flags of a message: it is the first part of its content, the last one, or both.
 const FIRST: u8 = 1;
@@ -98,9 +98,9 @@ impl Incoming {
         self.0.is_empty()
     }
 
-    pub(super) fn add(&mut self, posted: &Posted, now: u64) -> Received {
-        let Some((flags, part)) = posted.message.split_first() else { return Received::Incomplete };
-        let mut content = match self.0.remove(&posted.site) {
+    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Received {
+        let Some((flags, part)) = stored.message.split_first() else { return Received::Incomplete };
+        let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
             Some((_, content)) => content,
             None => return Received::Orphan,
@@ -109,7 +109,7 @@ impl Incoming {
         if flags & LAST != 0 {
             return Received::Content(content);
         }
-        self.0.insert(posted.site, (now, content));
+        self.0.insert(stored.site, (now, content));
         Received::Incomplete
     }
 

@@ -5,7 +5,7 @@ use quipu_store::{Cursor, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{Ask, Incoming, SYNCED_AFTER, SharedLog, Stage};
+use super::{EngineRequest, Incoming, SYNCED_AFTER, SharedLog, Stage};
 use crate::Site;
 use crate::message::Message;
 use crate::site::{Effect, Now, SnapshotStep};
@@ -87,7 +87,7 @@ impl SharedLog {
         (self.must_save, self.is_snapshot_ahead) = (false, false);
         (self.size, self.flushes) = (size, flushes);
         if let Some((before, _)) = self.covered.take_if(|(_, since)| now.steady >= *since + SYNCED_AFTER) {
-            out.push(Effect::SharedLog(Ask::Trim(before + 1)));
+            out.push(Effect::SharedLog(EngineRequest::Trim(before + 1)));
         }
         self.note_snapshot(position, version, true, now);
     }
@@ -134,7 +134,7 @@ impl Site {
             shared_log.sum = title.sum;
             if is_new || shared_log.must_load {
                 shared_log.stage = Stage::Loading;
-                out.push(Effect::SharedLog(Ask::LoadMore));
+                out.push(Effect::SharedLog(EngineRequest::LoadMore));
                 return Ok(());
             }
             if is_known && shared_log.read.0 < title.position && !shared_log.is_snapshot_ahead {
@@ -156,7 +156,7 @@ impl Site {
         self.with_shared_log(|shared_log| {
             (shared_log.stage, shared_log.must_load, shared_log.lacks) = (Stage::Reading, false, None);
             let after = shared_log.read.0 - u64::from(shared_log.read.1.is_some());
-            out.push(Effect::SharedLog(Ask::Read(after)));
+            out.push(Effect::SharedLog(EngineRequest::Read(after)));
         });
     }
 
@@ -194,7 +194,7 @@ impl Site {
             }
             _ => return Err(DAMAGED.to_owned()),
         }
-        out.push(Effect::SharedLog(Ask::LoadMore));
+        out.push(Effect::SharedLog(EngineRequest::LoadMore));
         Ok(())
     }
 
@@ -225,7 +225,7 @@ impl Site {
             None if is_due && is_whole && shared_log.parts.is_empty() => self.begin_snapshot(wal, now, out),
             Some(saving) if matches!(saving.step, Step::Waits(end) if shared_log.progress.known() >= end) => {
                 saving.step = Step::Ends;
-                out.push(Effect::SharedLog(Ask::Save(SnapshotStep::End(saving.position))));
+                out.push(Effect::SharedLog(EngineRequest::Save(SnapshotStep::End(saving.position))));
             }
             _ => {}
         }
@@ -238,7 +238,7 @@ impl Site {
             let ((position, sum), step) = (shared_log.read, Step::Title);
             shared_log.saving = Some(Saving { position, sum, version, incarnation, flushes, step, size: 0 });
         });
-        out.push(Effect::SharedLog(Ask::Save(SnapshotStep::Begin)));
+        out.push(Effect::SharedLog(EngineRequest::Save(SnapshotStep::Begin)));
     }
 
     /// Writes the next part of the snapshot.
@@ -276,6 +276,6 @@ impl Site {
         };
         saving.step = next;
         saving.size += part.len() as u64;
-        out.push(Effect::SharedLog(Ask::Save(SnapshotStep::Part(part))));
+        out.push(Effect::SharedLog(EngineRequest::Save(SnapshotStep::Part(part))));
     }
 }

@@ -7,7 +7,7 @@ use std::num::NonZeroU64;
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{FORMAT, Replies, Store};
 
-use super::{Ask, ON_SHARED_LOG, Posted, Told};
+use super::{EngineReply, EngineRequest, ON_SHARED_LOG, StoredMessage};
 use crate::{CausalBuffer, Effect, Input, MemoryWal, Now, Opened, Settings, Site, SnapshotStep};
 
 /// Creates a site of a cluster, or a new one.
@@ -34,17 +34,17 @@ fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_f
         out
     };
     // Both find an empty shared log.
-    let mut posted = Vec::new();
+    let mut stored = Vec::new();
     for (at, position) in [(0, 1), (1, 2)] {
-        let asked = tell(at, Told::Began { first: 1, last: 0, own: 0 });
-        let [Effect::SharedLog(Ask::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
+        let asked = tell(at, EngineReply::Began { first: 1, last: 0, own: 0 });
+        let [Effect::SharedLog(EngineRequest::Append(0, message))] = &asked[..] else { panic!("{asked:?}") };
         let site = NodeName::new(["paris", "stray"][at]);
-        posted.push(Posted { position, site, message: message.clone() });
+        stored.push(StoredMessage { position, site, message: message.clone() });
     }
     let mut complaints = |at, position| {
-        tell(at, Told::Appended(position));
-        tell(at, Told::Part(None));
-        let out = tell(at, Told::Read(&posted));
+        tell(at, EngineReply::Appended(position));
+        tell(at, EngineReply::Part(None));
+        let out = tell(at, EngineReply::Read(&stored));
         out.iter()
             .filter(|effect| matches!(effect, Effect::Tell(_, text) if text.contains("another cluster")))
             .count()
@@ -58,15 +58,15 @@ struct Paris(Site, MemoryWal);
 
 impl Paris {
     /// Returns the site and the message with which its session begins, at position 1.
-    fn begin() -> (Self, Posted) {
+    fn begin() -> (Self, StoredMessage) {
         let mut paris = Self(site("paris", 5), MemoryWal::default());
-        let asked = paris.tell(Told::Began { first: 1, last: 0, own: 0 });
-        let [Ask::Append(0, message)] = &asked[..] else { panic!("{asked:?}") };
-        (paris, Posted { position: 1, site: NodeName::new("paris"), message: message.clone() })
+        let asked = paris.tell(EngineReply::Began { first: 1, last: 0, own: 0 });
+        let [EngineRequest::Append(0, message)] = &asked[..] else { panic!("{asked:?}") };
+        (paris, StoredMessage { position: 1, site: NodeName::new("paris"), message: message.clone() })
     }
 
     /// Returns what the site asks of the engine.
-    fn step(&mut self, input: Input<'_>) -> Vec<Ask> {
+    fn step(&mut self, input: Input<'_>) -> Vec<EngineRequest> {
         let mut out = Vec::new();
         self.0.step(input, &mut self.1, Now::default(), &mut out);
         out.into_iter()
@@ -74,7 +74,7 @@ impl Paris {
             .collect()
     }
 
-    fn tell(&mut self, told: Told<'_>) -> Vec<Ask> {
+    fn tell(&mut self, told: EngineReply<'_>) -> Vec<EngineRequest> {
         self.step(Input::SharedLog(told))
     }
 }
@@ -84,18 +84,19 @@ fn frames_are_appended_only_after_the_first_message_of_the_session_was_read() {
     let (mut paris, fence) = Paris::begin();
     paris.0.store.execute(&[b"INCR", b"n"], &mut Replies::default());
     let mut appends = |told| {
-        let asked = [paris.tell(told), paris.tell(Told::Room)].concat();
-        asked.iter().any(|ask| matches!(ask, Ask::Append(1, _)))
+        let asked = [paris.tell(told), paris.tell(EngineReply::Room)].concat();
+        asked.iter().any(|ask| matches!(ask, EngineRequest::Append(1, _)))
     };
     let read = [fence];
-    let steps = [Told::Appended(1), Told::Part(None), Told::Read(&[]), Told::Read(&read)];
+    let steps =
+        [EngineReply::Appended(1), EngineReply::Part(None), EngineReply::Read(&[]), EngineReply::Read(&read)];
     assert_eq!(steps.map(&mut appends), [false, false, false, true]);
 }
 
 #[test]
 fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
     let (mut paris, fence) = Paris::begin();
-    for told in [Told::Appended(1), Told::Part(None), Told::Read(&[fence])] {
+    for told in [EngineReply::Appended(1), EngineReply::Part(None), EngineReply::Read(&[fence])] {
         paris.tell(told);
     }
     let mut tokyo = Store::new(ReplicaId::new(NodeName::new("tokyo"), 1), 7);
@@ -106,7 +107,7 @@ fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
     paris.0.shared_log.as_mut().unwrap().must_save = true;
     let snapshots = [second, first].map(|frame| {
         paris.0.learn(frame, &mut paris.1, Now::default()).unwrap();
-        paris.step(Input::Tick).contains(&Ask::Save(SnapshotStep::Begin))
+        paris.step(Input::Tick).contains(&EngineRequest::Save(SnapshotStep::Begin))
     });
     assert_eq!(snapshots, [false, true]);
 }

@@ -1,7 +1,7 @@
 //! An engine that keeps the shared log, and its faults.
 
 use quipu_crdt::NodeName;
-use quipu_site::{Ask, Input, Posted, SnapshotStep, Told};
+use quipu_site::{EngineReply, EngineRequest, Input, SnapshotStep, StoredMessage};
 
 use crate::classes::Event;
 use crate::disk::Directory;
@@ -15,7 +15,7 @@ const MAX_BATCH: usize = 3;
 pub(crate) struct Engine {
     /// The number of messages that were removed from the beginning.
     trimmed: usize,
-    messages: Vec<Posted>,
+    messages: Vec<StoredMessage>,
     snapshot: Option<Vec<Vec<u8>>>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct SharedLog {
 struct Call {
     at: usize,
     session: u64,
-    ask: Ask,
+    ask: EngineRequest,
 }
 
 #[derive(Clone, Default)]
@@ -49,7 +49,7 @@ struct Session {
 enum Answer {
     Began(u64, u64, u64),
     Appended(u64),
-    Read(Vec<Posted>),
+    Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
     Failed,
@@ -61,10 +61,10 @@ impl Engine {
     }
 
     fn own(&self, site: NodeName) -> u64 {
-        self.messages.iter().rfind(|posted| posted.site == site).map_or(0, |posted| posted.position)
+        self.messages.iter().rfind(|stored| stored.site == site).map_or(0, |stored| stored.position)
     }
 
-    fn after(&self, position: u64) -> &[Posted] {
+    fn after(&self, position: u64) -> &[StoredMessage] {
         let from = usize::try_from(position).expect("few messages").saturating_sub(self.trimmed);
         self.messages.get(from..).unwrap_or_default()
     }
@@ -74,12 +74,12 @@ impl Engine {
             return Answer::Failed;
         }
         let position = self.last() + 1;
-        self.messages.push(Posted { position, site, message });
+        self.messages.push(StoredMessage { position, site, message });
         Answer::Appended(position)
     }
 
     fn trim(&mut self, before: u64) {
-        let gone = self.messages.partition_point(|posted| posted.position < before);
+        let gone = self.messages.partition_point(|stored| stored.position < before);
         self.messages.drain(..gone);
         self.trimmed += gone;
     }
@@ -97,25 +97,27 @@ impl SharedLog {
         let number = self.session(at).number + 1;
         *self.session(at) = Session { number, ..Session::default() };
         // What a process has sent may still arrive after its end.
-        self.calls.retain(|call| call.at != at || matches!(call.ask, Ask::Append(..)));
+        self.calls.retain(|call| call.at != at || matches!(call.ask, EngineRequest::Append(..)));
     }
 
-    fn answer(&mut self, at: usize, site: NodeName, ask: Ask) -> Answer {
+    fn answer(&mut self, at: usize, site: NodeName, ask: EngineRequest) -> Answer {
         self.session(at);
         let (engine, session) = (&mut self.engine, &mut self.sessions[at]);
         match ask {
-            Ask::Begin => Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site)),
-            Ask::Append(after, message) => engine.append(site, after, message),
-            Ask::Read(after) => Answer::Read(engine.after(after).iter().take(MAX_BATCH).cloned().collect()),
-            Ask::Load | Ask::LoadMore => {
-                if ask == Ask::Load {
+            EngineRequest::Begin => Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site)),
+            EngineRequest::Append(after, message) => engine.append(site, after, message),
+            EngineRequest::Read(after) => {
+                Answer::Read(engine.after(after).iter().take(MAX_BATCH).cloned().collect())
+            }
+            EngineRequest::Load | EngineRequest::LoadMore => {
+                if ask == EngineRequest::Load {
                     (session.loading, session.part) = (engine.snapshot.clone(), 0);
                 }
                 session.part += 1;
                 let part = session.loading.as_ref().and_then(|snapshot| snapshot.get(session.part - 1));
                 Answer::Part(part.cloned())
             }
-            Ask::Save(step) => {
+            EngineRequest::Save(step) => {
                 match step {
                     SnapshotStep::Begin => session.snapshot.clear(),
                     SnapshotStep::Part(part) => session.snapshot.push(part),
@@ -123,7 +125,7 @@ impl SharedLog {
                 }
                 Answer::Saved
             }
-            Ask::Trim(before) => {
+            EngineRequest::Trim(before) => {
                 engine.trim(before);
                 Answer::Saved
             }
@@ -133,8 +135,8 @@ impl SharedLog {
 
 impl World {
     /// Sends a request to the engine.
-    pub(crate) fn ask_engine(&mut self, at: usize, ask: Ask) {
-        if ask == Ask::Begin {
+    pub(crate) fn ask_engine(&mut self, at: usize, ask: EngineRequest) {
+        if ask == EngineRequest::Begin {
             self.shared_log.end_session(at);
         }
         let session = self.shared_log.session(at).number;
@@ -153,11 +155,11 @@ impl World {
         let SharedLog { engine, calls, .. } = &self.shared_log;
         let is_first = |index: usize| {
             let same = |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
-            let is_read = |call: &Call| matches!(call.ask, Ask::Read(_));
+            let is_read = |call: &Call| matches!(call.ask, EngineRequest::Read(_));
             !calls[..index].iter().any(|call| same(call) && is_read(call) == is_read(&calls[index]))
         };
         let is_ready = |index: &usize| match &calls[*index].ask {
-            Ask::Read(after) => !engine.after(*after).is_empty(),
+            EngineRequest::Read(after) => !engine.after(*after).is_empty(),
             _ => is_first(*index),
         };
         let Some(index) = self.rng.choice((0..calls.len()).filter(is_ready).collect::<Vec<_>>()) else {
@@ -169,15 +171,17 @@ impl World {
         }
         let fault = if self.class.loses { self.rng.u8(..30) } else { u8::MAX };
         let site = NodeName::new(&self.places[at].name);
-        if self.places[at].only_reads && matches!(ask, Ask::Append(..) | Ask::Save(_) | Ask::Trim(_)) {
+        if self.places[at].only_reads
+            && matches!(ask, EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_))
+        {
             self.problem.get_or_insert(format!("s{at} only reads, and changes the journal"));
         }
-        let is_trim = matches!(ask, Ask::Trim(_));
+        let is_trim = matches!(ask, EngineRequest::Trim(_));
         match &ask {
-            Ask::Save(SnapshotStep::End(position)) => {
+            EngineRequest::Save(SnapshotStep::End(position)) => {
                 self.tell(|| format!("s{at} has copied up to {position}"))
             }
-            Ask::Trim(position) => {
+            EngineRequest::Trim(position) => {
                 self.tell(|| format!("s{at} removes what the journal has before {position}"));
             }
             _ => {}
@@ -200,14 +204,14 @@ impl World {
 
     fn tell_answer(&mut self, at: usize, answer: &Answer) {
         let told = match answer {
-            Answer::Began(first, last, own) => Told::Began { first: *first, last: *last, own: *own },
-            Answer::Appended(position) => Told::Appended(*position),
-            Answer::Read(messages) => Told::Read(messages),
-            Answer::Part(part) => Told::Part(part.as_deref()),
-            Answer::Saved => Told::Saved,
+            Answer::Began(first, last, own) => EngineReply::Began { first: *first, last: *last, own: *own },
+            Answer::Appended(position) => EngineReply::Appended(*position),
+            Answer::Read(messages) => EngineReply::Read(messages),
+            Answer::Part(part) => EngineReply::Part(part.as_deref()),
+            Answer::Saved => EngineReply::Saved,
             Answer::Failed => {
                 self.shared_log.end_session(at);
-                Told::Failed
+                EngineReply::Failed
             }
         };
         self.step(at, Input::SharedLog(told));

@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use quipu_store::Reply;
 
 use super::site;
-use crate::shared_log::{Ask, Posted, Told};
+use crate::shared_log::{EngineReply, EngineRequest, StoredMessage};
 use crate::{Effect, Input, MemoryWal, Now, Site, SnapshotStep};
 
 #[derive(Default)]
 struct World {
     now: u64,
     last: u64,
-    messages: Vec<Posted>,
+    messages: Vec<StoredMessage>,
     snapshot: Option<Vec<Vec<u8>>>,
     /// Longer messages time out.
     max_message: Option<usize>,
@@ -22,7 +22,7 @@ struct World {
 struct Node {
     site: Site,
     wal: MemoryWal,
-    asks: VecDeque<Ask>,
+    asks: VecDeque<EngineRequest>,
     parts: VecDeque<Vec<u8>>,
     is_down: bool,
     told: String,
@@ -71,7 +71,9 @@ impl World {
         node.site.step(input, &mut node.wal, Now { wall: self.now, steady: self.now }, &mut out);
         for effect in out {
             match effect {
-                Effect::SharedLog(Ask::Begin) => self.nodes[at].asks = [Ask::Begin].into(),
+                Effect::SharedLog(EngineRequest::Begin) => {
+                    self.nodes[at].asks = [EngineRequest::Begin].into()
+                }
                 Effect::SharedLog(ask) => self.nodes[at].asks.push_back(ask),
                 Effect::Snapshot(SnapshotStep::Part(_)) => self.step(at, Input::SnapshotRoom),
                 Effect::Snapshot(SnapshotStep::End(position)) => {
@@ -85,7 +87,7 @@ impl World {
 
     fn fail(&mut self, at: usize) {
         self.nodes[at].asks.clear();
-        self.step(at, Input::SharedLog(Told::Failed));
+        self.step(at, Input::SharedLog(EngineReply::Failed));
     }
 
     fn stop(&mut self, at: usize) {
@@ -96,48 +98,49 @@ impl World {
     /// Answers one request of a site. Returns false if none can be answered.
     fn answer(&mut self, at: usize) -> bool {
         let (node, messages) = (&mut self.nodes[at], &mut self.messages);
-        let next = |after: u64| messages.iter().find(|posted| posted.position > after).cloned();
-        let is_ready = |ask: &Ask| !matches!(ask, Ask::Read(after) if next(*after).is_none());
+        let next = |after: u64| messages.iter().find(|stored| stored.position > after).cloned();
+        let is_ready =
+            |ask: &EngineRequest| !matches!(ask, EngineRequest::Read(after) if next(*after).is_none());
         let Some(ask) = node.asks.iter().position(is_ready).and_then(|at| node.asks.remove(at)) else {
             return false;
         };
         let site = node.site.name();
-        let own = messages.iter().rfind(|posted| posted.site == site).map_or(0, |posted| posted.position);
-        let (posted, part): (Vec<Posted>, _);
+        let own = messages.iter().rfind(|stored| stored.site == site).map_or(0, |stored| stored.position);
+        let (stored, part): (Vec<StoredMessage>, _);
         let told = match ask {
-            Ask::Begin => {
-                let first = messages.first().map_or(self.last + 1, |posted| posted.position);
-                Told::Began { first, last: self.last, own }
+            EngineRequest::Begin => {
+                let first = messages.first().map_or(self.last + 1, |stored| stored.position);
+                EngineReply::Began { first, last: self.last, own }
             }
-            Ask::Append(after, message)
+            EngineRequest::Append(after, message)
                 if after == own && self.max_message.is_none_or(|max| message.len() <= max) =>
             {
                 self.last += 1;
-                messages.push(Posted { position: self.last, site, message });
-                Told::Appended(self.last)
+                messages.push(StoredMessage { position: self.last, site, message });
+                EngineReply::Appended(self.last)
             }
-            Ask::Append(..) | Ask::Trim(_) => Told::Failed,
-            Ask::Read(after) => {
-                posted = next(after).into_iter().collect();
-                Told::Read(&posted)
+            EngineRequest::Append(..) | EngineRequest::Trim(_) => EngineReply::Failed,
+            EngineRequest::Read(after) => {
+                stored = next(after).into_iter().collect();
+                EngineReply::Read(&stored)
             }
-            Ask::Load | Ask::LoadMore => {
-                if ask == Ask::Load {
+            EngineRequest::Load | EngineRequest::LoadMore => {
+                if ask == EngineRequest::Load {
                     node.parts = self.snapshot.clone().unwrap_or_default().into();
                 }
                 part = node.parts.pop_front();
-                Told::Part(part.as_deref())
+                EngineReply::Part(part.as_deref())
             }
-            Ask::Save(step) => {
+            EngineRequest::Save(step) => {
                 match step {
                     SnapshotStep::Begin => node.parts.clear(),
                     SnapshotStep::Part(part) => node.parts.push_back(part),
                     SnapshotStep::End(_) => self.snapshot = Some(node.parts.drain(..).collect()),
                 }
-                Told::Saved
+                EngineReply::Saved
             }
         };
-        if matches!(told, Told::Failed) {
+        if matches!(told, EngineReply::Failed) {
             self.fail(at);
         } else {
             self.step(at, Input::SharedLog(told));
@@ -165,12 +168,12 @@ fn a_new_site_waits_until_a_snapshot_covers_removed_messages() {
         world.call(0, "SET k v");
         world.run(1);
         let removed = world.last;
-        world.messages.retain(|posted| posted.position != removed && !is_prefix);
+        world.messages.retain(|stored| stored.position != removed && !is_prefix);
         let tokyo = world.add("tokyo");
         world.run(10);
         assert!(world.nodes[tokyo].site.is_loading(), "{has_snapshot} {is_prefix}");
         assert!(world.nodes[tokyo].told.contains("has lost messages"));
-        world.step(0, Input::SharedLog(Told::Removed(removed)));
+        world.step(0, Input::SharedLog(EngineReply::Removed(removed)));
         world.run(5);
         assert!(world.has(tokyo, "k"), "{has_snapshot} {is_prefix}");
         assert!(world.nodes.iter().all(|node| node.told == crate::IN_SYNC));
