@@ -315,7 +315,7 @@ impl Server {
                     link.subscribers.learn(numbers);
                 }
             }
-            Effect::Tell(name, state) => self.reports.state(name.as_str(), &state),
+            Effect::LinkState(name, state) => self.reports.state(name.as_str(), &state),
         }
     }
 

@@ -345,7 +345,7 @@ impl Site {
     pub(crate) fn fill(&mut self, name: NodeName, reason: &str, out: &mut Vec<Effect>) {
         if let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.is_linked) {
             out.push(Effect::Send(name, Message::Problem(reason).encode()));
-            out.push(Effect::Tell(name, reason.to_owned().into()));
+            out.push(Effect::LinkState(name, reason.to_owned().into()));
             (peer.sending, peer.gap, peer.is_idle) = (Sending::Wanted, None, false);
         }
     }
@@ -397,7 +397,7 @@ impl Site {
                     peer.away = (time, lean::collect(members));
                 }
             }
-            Message::Problem(problem) => out.push(Effect::Tell(name, problem.to_owned().into())),
+            Message::Problem(problem) => out.push(Effect::LinkState(name, problem.to_owned().into())),
             Message::Stuck => {
                 let is_sending =
                     self.peers.get(&name).is_some_and(|peer| !matches!(peer.sending, Sending::Nothing));
@@ -469,7 +469,7 @@ impl Site {
             (peer.time, peer.version) = (heartbeat.time, heartbeat.version.clone());
             peer.was_level |= has_ours;
             if !is_loading {
-                out.push(Effect::Tell(name, if is_off { CLOCKS_DIFFER } else { IN_SYNC }.into()));
+                out.push(Effect::LinkState(name, if is_off { CLOCKS_DIFFER } else { IN_SYNC }.into()));
             }
         }
     }

@@ -434,7 +434,7 @@ impl Site {
             shared_log.heartbeats.note_site(stored.site, self.store.now());
             let Some(content) = shared_log.complete(stored, sum, now) else { continue };
             if let Err(reason) = self.learn_all(&content, wal, now) {
-                out.push(Effect::Tell(NodeName::new("log"), reason.text.into()));
+                out.push(Effect::LinkState(NodeName::new("log"), reason.text.into()));
                 // An operator must act.
                 self.with_shared_log(|shared_log| shared_log.end_session(now.steady + 10 * AGAIN.end));
                 return;

@@ -153,7 +153,7 @@ pub enum Effect {
     /// Note the numbers of subscribers at a linked site that have changed. Each has true for a pattern, the name and the number.
     Subscribers(NodeName, Vec<(bool, Vec<u8>, u64)>),
     /// Tell the operator the state of the link to a site, unless that is the latest known state.
-    Tell(NodeName, Cow<'static, str>),
+    LinkState(NodeName, Cow<'static, str>),
     /// Ask the engine of the shared log.
     SharedLog(EngineRequest),
 }

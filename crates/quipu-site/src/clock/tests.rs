@@ -125,7 +125,7 @@ impl Cluster {
                     assert!(!is_reading || self.hosts[to].format == FORMAT);
                     self.network.push_back((self.now + self.delay, at, to, message));
                 }
-                Effect::Tell(_, state) => self.has_told |= state == CLOCKS_DIFFER,
+                Effect::LinkState(_, state) => self.has_told |= state == CLOCKS_DIFFER,
                 Effect::Snapshot(SnapshotStep::End(position)) => {
                     self.step(at, Input::SnapshotSaved(position, Some(1)))
                 }

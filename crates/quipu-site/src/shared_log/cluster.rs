@@ -41,7 +41,7 @@ impl Site {
                 return shared_log.end_session(now.steady);
             }
             if !shared_log.has_gap() {
-                out.push(Effect::Tell(NodeName::new("log"), crate::IN_SYNC.into()));
+                out.push(Effect::LinkState(NodeName::new("log"), crate::IN_SYNC.into()));
             }
         }
         self.check_gap(now, out);

@@ -66,7 +66,7 @@ impl Site {
         let Some(shared_log) = self.shared_log.as_mut().filter(|shared_log| shared_log.is_open()) else {
             return;
         };
-        let mut tell = |text: &'static str| out.push(Effect::Tell(NodeName::new("log"), text.into()));
+        let mut tell = |text: &'static str| out.push(Effect::LinkState(NodeName::new("log"), text.into()));
         if !shared_log.has_gap() {
             if !lacks {
                 shared_log.loss.read = shared_log.read.0.max(shared_log.loss.until);

@@ -103,7 +103,7 @@ impl Site {
             _ => Ok(()),
         };
         if let Err(text) = result {
-            out.push(Effect::Tell(NodeName::new("log"), text.into()));
+            out.push(Effect::LinkState(NodeName::new("log"), text.into()));
             _ = self.with_shared_log(|shared_log| shared_log.end_session(now.steady + GAP));
         }
     }

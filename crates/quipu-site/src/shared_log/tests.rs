@@ -46,7 +46,7 @@ fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_f
         tell(at, EngineReply::Part(None));
         let out = tell(at, EngineReply::Read(&stored));
         out.iter()
-            .filter(|effect| matches!(effect, Effect::Tell(_, text) if text.contains("another cluster")))
+            .filter(|effect| matches!(effect, Effect::LinkState(_, text) if text.contains("another cluster")))
             .count()
     };
     assert_eq!([complaints(0, 1), complaints(1, 2)], [0, 1]);

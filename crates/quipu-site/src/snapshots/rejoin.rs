@@ -92,7 +92,7 @@ impl Site {
             if !had_unmerged && self.snapshots.unmerged.is_some() {
                 self.snapshots.is_merging = true;
                 let text = "both sites have writes that no log has any more: merging";
-                out.push(Effect::Tell(name, text.into()));
+                out.push(Effect::LinkState(name, text.into()));
             }
             // The earlier refusals were about other content.
             let refusals = self.peers.values_mut().filter_map(|peer| peer.rejoin.refused.as_mut());
@@ -151,7 +151,7 @@ impl Site {
                 "this site and {name} each lack changes that the other's log no longer has: start {absent}, which may have \
                  them, or forget it to merge the snapshots"
             );
-            out.push(Effect::Tell(name, text.into()));
+            out.push(Effect::LinkState(name, text.into()));
         } else {
             self.snapshots.needs_merge = since.or(Some(now.steady));
         }
@@ -212,7 +212,7 @@ impl Site {
         if self.store.merge(own).is_err() {
             self.snapshots.next = u64::MAX;
             let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
-            out.push(Effect::Tell(self.name(), problem.into()));
+            out.push(Effect::LinkState(self.name(), problem.into()));
             return false;
         }
         for frame in self.waiting.retry(&mut self.store) {

@@ -358,7 +358,7 @@ impl World {
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
             Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position),
-            Effect::Tell(name, state) => {
+            Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");
                 if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {
                     self.problem.get_or_insert(format!("s{at} merges snapshots although no log was lost"));

@@ -79,7 +79,7 @@ impl World {
                 Effect::Snapshot(SnapshotStep::End(position)) => {
                     self.step(at, Input::SnapshotSaved(position, Some(1)))
                 }
-                Effect::Tell(_, text) => self.nodes[at].told = text.into_owned(),
+                Effect::LinkState(_, text) => self.nodes[at].told = text.into_owned(),
                 _ => {}
             }
         }

@@ -38,7 +38,7 @@ impl Cluster {
                 Effect::Snapshot(SnapshotStep::End(position)) => {
                     self.step(at, Input::SnapshotSaved(position, Some(1)))
                 }
-                Effect::Tell(_, text) => self.merges += usize::from(text.ends_with("merging")),
+                Effect::LinkState(_, text) => self.merges += usize::from(text.ends_with("merging")),
                 _ => {}
             }
         }
