@@ -56,7 +56,7 @@ impl Session {
                 server.blocked.insert(number, (Rc::clone(&self.client), task.clone()));
                 self.asked = Some((number, task));
                 self.after = After::Wait(WaitFor::Element(number), millis);
-                if server.site.is_guest() || server.site.has_buyers() {
+                if server.site.may_forward() || server.site.has_buyers() {
                     // A link sends the request.
                     server.news.send_modify(|times| *times += 1);
                 }
@@ -92,7 +92,7 @@ impl Session {
                 Some(_) => {}
                 None => {
                     server.site.abandon(number);
-                    if server.site.is_guest() {
+                    if server.site.may_forward() {
                         // A link tells the home.
                         server.news.send_modify(|times| *times += 1);
                     }

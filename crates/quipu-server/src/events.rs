@@ -137,7 +137,7 @@ impl Server {
     /// Publishes the events of a command that has waited for an element, and has taken one at this site.
     pub(crate) fn report_served(&mut self, task: &Task, outcome: &Outcome) {
         let Outcome::Reply(reply) = outcome else { return };
-        if self.events.wanted.is_empty() || self.site.is_guest() {
+        if self.events.wanted.is_empty() || self.site.may_forward() {
             return;
         }
         let args: Vec<&[u8]> = task.commands[0].iter().map(|arg| &arg[..]).collect();

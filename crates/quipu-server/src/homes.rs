@@ -33,7 +33,7 @@ impl Session {
     /// Passes a command without keys to the home of all keys. Returns false if it runs here.
     pub(crate) fn forward_without_keys(&mut self, server: &mut Server, args: &[&[u8]]) -> bool {
         let place = server.site.place_of(b"", true, true);
-        if !server.site.is_guest() || server.site.is_here(&place) {
+        if !server.site.may_forward() || server.site.is_here(&place) {
             return false;
         }
         if self.transaction.is_running() {
@@ -46,7 +46,7 @@ impl Session {
 
     /// Passes a transaction to the home of its commands and of the watched keys. Returns false if it runs here.
     pub(crate) fn forward_all(&mut self, server: &mut Server, queue: &[(Known, Vec<Vec<u8>>)]) -> bool {
-        if !server.site.is_guest() {
+        if !server.site.may_forward() {
             return false;
         }
         let names: Vec<Vec<u8>> = self.transaction.watched().map(<[u8]>::to_vec).collect();

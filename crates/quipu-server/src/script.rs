@@ -252,7 +252,7 @@ impl Session {
         if server.ranges.is_some() && server.site.store.refuses_cluster(command, args[1]) {
             return self.out.error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
         }
-        if server.site.is_guest() && self.forward(server, command, args) {
+        if server.site.may_forward() && self.forward(server, command, args) {
             return;
         }
         if !self.transaction.is_running() {

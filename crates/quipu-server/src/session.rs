@@ -287,7 +287,7 @@ impl Session {
             {
                 self.run_waiting(server, known, args);
             }
-            Known::Store(known) if server.site.is_guest() && self.forward(server, known, args) => {}
+            Known::Store(known) if server.site.may_forward() && self.forward(server, known, args) => {}
             Known::Store(known) => {
                 if let Err(problem) = server.site.store.select(self.database) {
                     return self.out.error(problem);

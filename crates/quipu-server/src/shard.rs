@@ -130,7 +130,7 @@ impl Shard {
 impl Shard {
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
-        !self.site.is_guest() || self.site.is_here(&self.site.place_of(b"", true, true))
+        !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", true, true))
     }
 }
 

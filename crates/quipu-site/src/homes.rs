@@ -51,7 +51,7 @@ pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME
 impl Site {
     /// Returns true if some commands may have to run at another site, or later.
     #[inline]
-    pub const fn is_guest(&self) -> bool {
+    pub const fn may_forward(&self) -> bool {
         (self.store.has_other_homes()
             || !self.readiness.is_ready
             || self.readiness.follows

@@ -354,7 +354,7 @@ impl Site {
 
     /// Returns the error for a command that a script or a transaction cannot run here, because its keys have another home.
     pub fn refuse_elsewhere(&self, command: &Command, arguments: &[&[u8]]) -> Option<String> {
-        if !self.is_guest() {
+        if !self.may_forward() {
             return None;
         }
         match self.place(command, arguments, true) {

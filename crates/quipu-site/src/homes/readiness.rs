@@ -20,7 +20,7 @@ use crate::{Peer, Site};
 const LINKS: u64 = 2000;
 
 /// Time after a start from which a site that is no home serves its blocked clients in any case, in milliseconds.
-const MAX_GUEST_WAIT: u64 = 10_000;
+const MAX_START_DELAY: u64 = 10_000;
 
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
@@ -174,7 +174,7 @@ impl Site {
         let is_complete = !awaits_absent || self.knows_its_sources(others, is_early);
         let is_ready = self.readiness.ahead.is_empty() && is_complete || self.is_level_with_homes();
         let is_only_absent = !is_early && !self.readiness.ahead.iter().any(|name| self.is_linked_to(*name));
-        self.readiness.has_started |= is_ready || is_only_absent || waited >= MAX_GUEST_WAIT;
+        self.readiness.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
         if is_ready {
             (self.readiness.is_ready, self.readiness.is_behind, self.readiness.is_forced) =
                 (true, false, false);

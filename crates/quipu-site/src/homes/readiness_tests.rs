@@ -119,7 +119,7 @@ fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
     paris.hear_of(&store("oslo", 1, &backup));
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
     paris.hear_of(&store("tokyo", 1, &[backup, later.clone()].concat()));
-    assert!(paris.0.is_guest() && !paris.decides_after(60_000));
+    assert!(paris.0.may_forward() && !paris.decides_after(60_000));
     paris.receive(&later);
     assert!(paris.decides_after(0));
 }
@@ -188,7 +188,7 @@ fn a_home_by_force_first_gets_what_linked_sites_have_of_the_old_one() {
     write(&mut tokyo);
     oslo.hear_of(&tokyo);
     oslo.0.store.set_home(b"", "oslo", true);
-    assert!(oslo.0.is_guest() && !oslo.0.decides() && !oslo.decides_after(60_000));
+    assert!(oslo.0.may_forward() && !oslo.0.decides() && !oslo.decides_after(60_000));
     oslo.receive(&later);
     assert!(oslo.decides_after(0));
 }
