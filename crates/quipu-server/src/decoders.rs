@@ -191,17 +191,17 @@ impl Site {
                     self.store.knows(&version);
                 }
             }
-            Message::Lacks(key) => self.store.write_out(key),
+            Message::MissingValue(key) => self.store.write_out(key),
             Message::Published { .. }
             | Message::Problem(_)
-            | Message::Away { .. }
+            | Message::Absent { .. }
             | Message::Stuck
             | Message::Clock(_)
             | Message::Diverged(_)
             | Message::EscrowRequest { .. }
             | Message::EscrowGrant { .. }
             | Message::Subscribers(_)
-            | Message::Read(_) => {}
+            | Message::ReadKeys(_) => {}
         }
     }
 

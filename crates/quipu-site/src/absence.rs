@@ -55,7 +55,7 @@ impl Site {
             return;
         }
         let members = away.iter().map(|(name, since)| (name.as_str(), *since)).collect();
-        let message = Message::Away { time: self.away_until(), members }.encode();
+        let message = Message::Absent { time: self.away_until(), members }.encode();
         let linked = self.peers.iter().filter(|(_, peer)| peer.is_linked() && peer.reads() >= AWAY);
         out.extend(linked.map(|(name, _)| Effect::Send(*name, message.clone())));
     }

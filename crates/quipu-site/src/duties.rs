@@ -137,7 +137,7 @@ impl Site {
         let keys = self.store.take_read();
         if !keys.is_empty() {
             let keys = keys.iter().map(|(key, count)| (Bytes::new(key), *count)).collect();
-            self.read = (self.read.0 + 1, Message::Read(keys).encode());
+            self.read = (self.read.0 + 1, Message::ReadKeys(keys).encode());
         }
     }
 
@@ -247,7 +247,7 @@ mod tests {
         run(&mut paris, 20, &[b"SET", b"k", b"v", b"EX", b"5"], Input::Tick);
         let (time, version) = (60_000, wire::encode(&paris.store.version()));
         let members = since.map(|since| ("oslo", 1000 * since)).into_iter().collect();
-        let away = Message::Away { time, members }.encode();
+        let away = Message::Absent { time, members }.encode();
         let version = Bytes::new(&version);
         let heartbeat =
             Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: time, arrived: 0 }

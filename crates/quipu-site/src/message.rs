@@ -44,10 +44,10 @@ pub enum Message<'a> {
     Problem(&'a str),
     /// The other site lacks a value under this key, because it could not apply a patch. A site that has the value writes it
     /// out for all. The request is repeated until it has arrived. Only sites that read format 5 send and receive it.
-    Lacks(&'a Bytes),
+    MissingValue(&'a Bytes),
     /// The members without a link to the site, each with the time since which it has been sent nothing. This kind is only sent
     /// to sites that can read format 5.
-    Away {
+    Absent {
         /// The wall clock.
         time: u64,
         /// The names and times.
@@ -93,7 +93,7 @@ pub enum Message<'a> {
     },
     /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full does not remove them
     /// first. Since format 5.
-    Read(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
+    ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
     /// The other site's clocks, twice a second. Since format 6.
     Clock(Reading),
     /// The other site has refused a snapshot, and still lacks a part of it. This goes with every heartbeat. Since format 6.
@@ -147,7 +147,7 @@ impl<'a> Message<'a> {
         matches!(bytes, [1, ..])
     }
 
-    /// Returns true for an encoded [`Message::Lacks`] or [`Message::Away`]. They are repeated, so a busy link may skip them.
+    /// Returns true for an encoded [`Message::MissingValue`] or [`Message::Absent`]. They are repeated, so a busy link may skip them.
     pub const fn is_periodic(message: &[u8]) -> bool {
         matches!(message, [7 | 8, ..])
     }
@@ -262,8 +262,8 @@ mod tests {
             (Message::SnapshotChunk(bytes), Class::Data),
             (Message::SnapshotEnd(bytes), Class::Data),
             (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
-            (Message::Lacks(bytes), Class::Request),
-            (Message::Away { time: 0, members: Vec::new() }, Class::Request),
+            (Message::MissingValue(bytes), Class::Request),
+            (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
             (
                 Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() },
                 Class::Request,
@@ -274,7 +274,7 @@ mod tests {
             assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
             assert_eq!(
                 Message::is_periodic(&encoded),
-                matches!(message, Message::Lacks(_) | Message::Away { .. })
+                matches!(message, Message::MissingValue(_) | Message::Absent { .. })
             );
         }
     }

@@ -25,7 +25,7 @@ const GAP: u64 = 2000;
 /// Largest difference between the clocks of two sites that both use, in milliseconds.
 pub(crate) const MAX_CLOCK_SKEW: u64 = 10_000;
 
-/// The first format whose releases know [`Message::Away`].
+/// The first format whose releases know [`Message::Absent`].
 pub(crate) const AWAY: u8 = 5;
 
 /// The state of another site, as far as it is known.
@@ -391,7 +391,7 @@ impl Site {
                 }
             }
             Message::Frame(frame) => self.learn(frame.to_vec(), wal, now)?,
-            Message::Away { time, members } => {
+            Message::Absent { time, members } => {
                 if let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.away.0 <= time) {
                     let members = members.into_iter().map(|(name, since)| (NodeName::new(name), since));
                     peer.away = (time, lean::collect(members));
@@ -415,9 +415,9 @@ impl Site {
             }
             Message::Clock(reading) => self.hear_clock(name, reading),
             Message::Diverged(state) => self.hear_divergence(name, state),
-            Message::Read(keys) => self.store.note_read_elsewhere(&keys),
-            Message::Lacks(key) if !self.is_loading() => self.store.write_out(key),
-            Message::Lacks(_) => {}
+            Message::ReadKeys(keys) => self.store.note_read_elsewhere(&keys),
+            Message::MissingValue(key) if !self.is_loading() => self.store.write_out(key),
+            Message::MissingValue(_) => {}
             Message::Requests { incarnation, version, before, requests } => {
                 let version = wire::decode(version).map_err(|_| damaged())?;
                 // An earlier incarnation has no clients any more.

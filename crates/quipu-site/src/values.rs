@@ -70,7 +70,7 @@ impl Site {
             let is_late = now.steady - asked.since >= AUTHOR_ONLY;
             let all = self.peers.keys().copied().filter(is_linked);
             let asked = all.filter(|name| *name == author || is_late || !is_linked(&author));
-            let message = Message::Lacks(Bytes::new(&key)).encode();
+            let message = Message::MissingValue(Bytes::new(&key)).encode();
             // Usually the author of the other change lacks the value as well, and asks first.
             let unlinked = (self.only_reads() && is_late).then_some(author);
             out.extend(asked.chain(unlinked).map(|name| Effect::Send(name, message.clone())));
@@ -119,7 +119,7 @@ mod tests {
         let mut asks = |steady| {
             let mut out = Vec::new();
             reader.step(Input::Tick, &mut MemoryWal::default(), Now { wall: 0, steady }, &mut out);
-            out.contains(&Effect::Send("paris".into(), Message::Lacks(Bytes::new(b"k")).encode()))
+            out.contains(&Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode()))
         };
         assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(&mut asks), [false, false, true]);
     }

@@ -85,7 +85,7 @@ pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) -> Resu
         let (Some(there), Some(reply)) = (there, call.reply) else {
             // A server that only reads lacks a value. It gets that through the log.
             // It asks again if a script is running.
-            if matches!(Message::decode(&call.payload), Some(Message::Lacks(_)))
+            if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
                 && !server.borrow().has_script()
             {
                 server.borrow_mut().step(Input::Received(NodeName::new(""), &call.payload));
