@@ -14,7 +14,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quipu_site::data_dir::Writer;
+use quipu_site::data_dir::WalWriter;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
@@ -68,7 +68,7 @@ pub(crate) struct Progress {
 
 /// The state that all threads share.
 pub(crate) struct State {
-    writer: Mutex<Writer<Directory>>,
+    writer: Mutex<WalWriter<Directory>>,
     /// Positions up to which the log was handed over, written, and synced.
     sent: AtomicU64,
     written: AtomicU64,
@@ -104,7 +104,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl State {
     /// Calls a function with the writer, and notes the writer's progress.
-    pub(crate) fn write<T>(&self, work: impl FnOnce(&mut Writer<Directory>) -> T) -> T {
+    pub(crate) fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let result = work(&mut writer);
         self.written.store(writer.written(), Ordering::Relaxed);
@@ -124,7 +124,7 @@ impl State {
 
     /// Notes which files the log has.
     pub(crate) fn note_logs(&self) {
-        let logs = lock(&self.writer).logs().to_vec();
+        let logs = lock(&self.writer).segments().to_vec();
         *lock(&self.logs) = logs;
     }
 }
@@ -132,7 +132,7 @@ impl State {
 impl Disk {
     /// Starts the threads. The writer has begun its file, unless that was a `problem`.
     pub(crate) fn start(
-        writer: Writer<Directory>,
+        writer: WalWriter<Directory>,
         snapshot: Option<u64>,
         fsync: Fsync,
         problem: Option<&io::Error>,
@@ -307,8 +307,8 @@ impl Disk {
 }
 
 impl State {
-    fn new(writer: Writer<Directory>, tell: watch::Sender<Progress>) -> Self {
-        let (end, logs) = (writer.end(), writer.logs().to_vec());
+    fn new(writer: WalWriter<Directory>, tell: watch::Sender<Progress>) -> Self {
+        let (end, logs) = (writer.end(), writer.segments().to_vec());
         Self {
             sent: end.into(),
             written: writer.written().into(),

@@ -69,9 +69,9 @@ impl Housekeeper {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            let (logs, synced) = self.state.write(|writer| (writer.logs().to_vec(), writer.synced()));
+            let (logs, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
             let is_quiet = std::mem::replace(&mut self.seen, synced) == synced;
-            if self.keeper.is_news(&logs, synced) && (is_quiet || self.noted.elapsed() >= NOTE_EVERY) {
+            if self.keeper.is_outdated(&logs, synced) && (is_quiet || self.noted.elapsed() >= NOTE_EVERY) {
                 self.note();
             }
         }
@@ -126,7 +126,7 @@ impl Housekeeper {
 
     /// Notes what must be there. If that fails, the next look tries it again.
     fn note(&mut self) {
-        let (logs, synced) = self.state.write(|writer| (writer.logs().to_vec(), writer.synced()));
+        let (logs, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
         self.noted = instant();
         let result = self.beside_the_log(|keeper| keeper.note(&logs, synced));
         if !std::mem::replace(&mut self.has_failed, result.is_err())

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::Opened;
-use quipu_site::data_dir::{self, Found, Keeper, OpenError, Repaired, Writer, open, read_name, write_name};
+use quipu_site::data_dir::{
+    self, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
+};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::StartError;
@@ -73,7 +75,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
     }
     let snapshot = tail.snapshot;
-    let mut writer = Writer::new(files.clone(), tail);
+    let mut writer = WalWriter::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
     // tries this again, and until then writes are refused.
     let problem = match writer.write() {
@@ -102,14 +104,14 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
 
 /// Returns the numbers of a directory that was just opened. Before that, writes its first list of files.
 fn identify(
-    writer: &Writer<Directory>,
+    writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
     new: u64,
     config: &Config,
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
     if !data_dir::has_manifest(files)? {
-        Keeper::new(files.clone(), snapshot).note(writer.logs(), writer.synced())?;
+        Keeper::new(files.clone(), snapshot).note(writer.segments(), writer.synced())?;
     }
     data_dir::identify(files, new, config.has_moved)
 }

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread::{JoinHandle, spawn};
 use std::time::{Duration, Instant};
 
-use quipu_site::data_dir::{Synced, Writer};
+use quipu_site::data_dir::{Synced, WalWriter};
 
 use super::{Job, LOOK_EVERY, Progress, State, lock};
 use crate::clock::instant;
@@ -79,7 +79,7 @@ impl Worker {
     fn work(&mut self, is_asked: bool) {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
-        self.insist(|worker| worker.state.write(Writer::write));
+        self.insist(|worker| worker.state.write(WalWriter::write));
         self.state.note_logs();
         let unsynced = self.unsynced();
         let since = self.synced.elapsed();
@@ -131,17 +131,17 @@ impl Worker {
     fn sync(&mut self) -> io::Result<()> {
         self.end_sync(true);
         self.synced = instant();
-        if let Some(sync) = self.state.write(Writer::begin_sync) {
+        if let Some(sync) = self.state.write(WalWriter::begin_sync) {
             // The main thread may write meanwhile.
             let synced = sync.run();
             self.note(synced);
         }
-        self.state.write(Writer::write)
+        self.state.write(WalWriter::write)
     }
 
     /// Begins a sync, unless one is running.
     fn sync_beside(&mut self) {
-        let Some(sync) = self.state.write(Writer::begin_sync) else { return };
+        let Some(sync) = self.state.write(WalWriter::begin_sync) else { return };
         self.synced = instant();
         let state = Arc::clone(&self.state);
         state.busy.fetch_add(1, Ordering::Relaxed);

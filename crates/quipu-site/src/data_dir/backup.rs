@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::listing::{Listing, file_name};
+use super::manifest::{Manifest, file_name};
 use super::{File, Files, PART, identity, read_from, read_name, replace, write_name};
 
 /// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
@@ -28,15 +28,19 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
 
 fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
     let name = read_name(from).map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
-    let (must, found) = (Listing::read(from)?, Listing::found(from)?);
+    let (must, found) = (Manifest::read(from)?, Manifest::found(from)?);
     // The site may have begun a new file since it has written the list.
-    let logs =
-        found.logs.into_iter().filter(|log| must.logs.first().is_none_or(|first| log >= first)).collect();
-    let listing = Listing { snapshot: found.snapshot, logs, ..must };
+    let segments = found
+        .segments
+        .into_iter()
+        .filter(|segment| must.segments.first().is_none_or(|first| segment >= first))
+        .collect();
+    let manifest = Manifest { snapshot: found.snapshot, segments, ..must };
     let mut size = 0;
-    let snapshot = listing.snapshot.map(|snapshot| file_name("copy", snapshot));
+    let snapshot = manifest.snapshot.map(|snapshot| file_name("copy", snapshot));
     // The snapshot of the content needs the WAL up to its end, so that comes later.
-    for name in snapshot.into_iter().chain(listing.logs.iter().map(|log| file_name("log", *log))) {
+    for name in snapshot.into_iter().chain(manifest.segments.iter().map(|segment| file_name("log", *segment)))
+    {
         let (source, target) = (from.open(&name)?, to.create(&name)?);
         let (mut at, mut part) = (0, vec![0; 16 * PART]);
         loop {
@@ -57,6 +61,6 @@ fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::R
         file => replace(to, identity::NAME, &read_from(&file?, 0)?)?,
     }
     write_name(to, &name)?;
-    listing.write(to)?;
+    manifest.write(to)?;
     Ok(size)
 }

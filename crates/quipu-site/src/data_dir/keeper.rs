@@ -2,17 +2,17 @@
 
 use std::io;
 
-use super::listing::{Listing, file_name};
+use super::manifest::{Manifest, file_name};
 use super::record::record;
 use super::{File, Files};
 
 /// The name of a snapshot until it is complete.
 const UNFINISHED: &str = "copy-unfinished";
 
-/// Keeps a directory complete and small, beside the [`Writer`](super::Writer) of its WAL.
+/// Keeps a directory complete and small, beside the [`WalWriter`](super::WalWriter) of its WAL.
 pub struct Keeper<F: Files> {
     files: F,
-    listing: Listing,
+    manifest: Manifest,
     /// The unfinished snapshot and its size. `None` if it could not be written.
     snapshot: Option<(F::File, u64)>,
     /// The reason why the latest snapshot was given up.
@@ -23,10 +23,10 @@ impl<F: Files> Keeper<F> {
     /// Continues with a directory whose newest snapshot covers the WAL before this position.
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
         let lacks_snapshot =
-            snapshot.is_none() && Listing::read(&files).is_ok_and(|listing| listing.lacks_snapshot);
+            snapshot.is_none() && Manifest::read(&files).is_ok_and(|manifest| manifest.lacks_snapshot);
         Self {
             files,
-            listing: Listing { snapshot, lacks_snapshot, ..Listing::default() },
+            manifest: Manifest { snapshot, lacks_snapshot, ..Manifest::default() },
             snapshot: None,
             error: None,
         }
@@ -34,7 +34,7 @@ impl<F: Files> Keeper<F> {
 
     /// Notes that the WAL builds on content that is lost, until a snapshot is complete.
     pub(super) fn lose_snapshot(&mut self) {
-        self.listing.lacks_snapshot = true;
+        self.manifest.lacks_snapshot = true;
     }
 
     /// Begins a snapshot of the content.
@@ -71,8 +71,8 @@ impl<F: Files> Keeper<F> {
             self.give_up(error);
             return None;
         }
-        self.listing.snapshot = Some(position);
-        self.listing.lacks_snapshot = false;
+        self.manifest.snapshot = Some(position);
+        self.manifest.lacks_snapshot = false;
         Some(size)
     }
 
@@ -91,27 +91,27 @@ impl<F: Files> Keeper<F> {
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.
-    pub fn note(&mut self, logs: &[u64], synced: u64) -> io::Result<()> {
-        let listing = Listing { logs: logs.to_vec(), synced, ..self.listing };
-        let written = listing.write(&self.files);
+    pub fn note(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
+        let manifest = Manifest { segments: segments.to_vec(), synced, ..self.manifest };
+        let written = manifest.write(&self.files);
         let mut replaced = self.files.list()?;
-        let has_list = replaced.iter().any(|name| name == Listing::NAME);
-        replaced.retain(|name| listing.is_replaced(name) || written.is_ok() && name == Listing::OUTDATED);
+        let has_list = replaced.iter().any(|name| name == Manifest::NAME);
+        replaced.retain(|name| manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED);
         if written.is_err() && has_list && !replaced.is_empty() {
             // Deleting files must be possible if the disk is full, and an old list would miss them.
             self.files
-                .rename(Listing::NAME, Listing::OUTDATED)
-                .or_else(|_| self.files.remove(Listing::NAME))?;
+                .rename(Manifest::NAME, Manifest::OUTDATED)
+                .or_else(|_| self.files.remove(Manifest::NAME))?;
             self.files.sync()?;
         }
         replaced.iter().try_for_each(|name| self.files.remove(name))?;
         written?;
-        self.listing = listing;
+        self.manifest = manifest;
         Ok(())
     }
 
     /// True if [`note`](Self::note) has something new to say.
-    pub fn is_news(&self, logs: &[u64], synced: u64) -> bool {
-        self.listing.synced != synced || self.listing.logs != logs
+    pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
+        self.manifest.synced != synced || self.manifest.segments != segments
     }
 }

@@ -1,13 +1,13 @@
 //! The data directory of a site: its WAL, its snapshots of the content, and its name.
 //!
 //! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
-//! files, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
+//! files, `segment-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
 //! and a frame. A snapshot of the content, `snapshot-POSITION`, replaces all frames before that position. A start loads the
 //! newest snapshot and applies the frames after it again.
 //!
 //! # Rules
 //! - **A file whose sync failed is never written or synced again.** The operating system may have dropped what the sync
-//!   was for, and then the next sync succeeds. The [`Writer`] keeps everything in memory until it is synced. After an
+//!   was for, and then the next sync succeeds. The [`WalWriter`] keeps everything in memory until it is synced. After an
 //!   error it writes all of that to a new file, which begins at the last synced position.
 //! - **A file of the WAL counts only up to the position at which the next one begins.** What was lost after that position
 //!   is never read.
@@ -20,7 +20,7 @@ mod backup;
 mod behind;
 mod identity;
 mod keeper;
-mod listing;
+mod manifest;
 mod open;
 mod record;
 mod repair;
@@ -32,11 +32,11 @@ pub use backup::backup;
 pub use behind::{is_behind, mark_behind};
 pub use identity::identify;
 pub use keeper::Keeper;
-pub use listing::{file_name, has_manifest};
+pub use manifest::{file_name, has_manifest};
 pub use open::{Found, OpenError, open, read_name, read_record, write_name};
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
-pub use writer::{Sync, Synced, Tail, Writer};
+pub use writer::{PendingSync, Synced, Tail, WalWriter};
 
 /// The files of one directory. All names are those of files directly in it.
 pub trait Files: Clone {
@@ -47,7 +47,7 @@ pub trait Files: Clone {
     const SECTOR: usize = 512;
 
     /// Size in bytes after which a new file of the WAL begins.
-    const LOG_FILE: u64 = 64 << 20;
+    const SEGMENT_SIZE: u64 = 64 << 20;
 
     /// Returns the names of all files.
     fn list(&self) -> io::Result<Vec<String>>;

@@ -5,7 +5,7 @@ use std::{fmt, io};
 use quipu_crdt::ReplicaId;
 use quipu_store::{FrameError, Store};
 
-use super::listing::{Listing, file_name};
+use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, Tail, distance, read_from, replace};
 use crate::{CausalBuffer, Opened};
@@ -14,7 +14,7 @@ use crate::{CausalBuffer, Opened};
 pub struct Found {
     /// The content.
     pub content: Opened,
-    /// The WAL, for its [`Writer`](super::Writer).
+    /// The WAL, for its [`WalWriter`](super::WalWriter).
     pub tail: Tail,
     /// The WAL builds on content that was lost before a [repair](super::repair). Another site must send it.
     pub lacks_snapshot: bool,
@@ -56,19 +56,19 @@ impl std::error::Error for OpenError {}
 /// [`OpenError`] if something is missing or damaged.
 pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
-    let must = Listing::read(files).map_err(failed)?;
-    let mut found = Listing::found(files).map_err(failed)?;
+    let must = Manifest::read(files).map_err(failed)?;
+    let mut found = Manifest::found(files).map_err(failed)?;
     if let Some(name) = must.missing_in(&found, files).map_err(failed)? {
         return Err(OpenError::Missing(name));
     }
     // A power cut can bring back files that were deleted.
-    found.logs.retain(|base| must.logs.first().is_none_or(|first| base >= first));
+    found.segments.retain(|base| must.segments.first().is_none_or(|first| base >= first));
     let last_snapshot = found.snapshot.unwrap_or(0);
     let store = match found.snapshot {
         None => Store::new(me, seed),
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
-    let tail = Tail { logs: found.logs, snapshot: found.snapshot, ..Tail::default() };
+    let tail = Tail { segments: found.segments, snapshot: found.snapshot, ..Tail::default() };
     let content = Opened { store, waiting: CausalBuffer::default(), last_snapshot };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
@@ -80,12 +80,12 @@ impl Found {
     /// Applies the WAL, which must be complete up to the position `least`.
     fn read_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_garbage(files)?;
-        let logs = self.tail.logs.clone();
-        if logs.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
+        let segments = self.tail.segments.clone();
+        if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
             return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
         }
-        let ends = logs.iter().skip(1).map(|next| Some(*next)).chain([None]);
-        for (base, next) in logs.iter().copied().zip(ends) {
+        let ends = segments.iter().skip(1).map(|next| Some(*next)).chain([None]);
+        for (base, next) in segments.iter().copied().zip(ends) {
             if next.is_some_and(|next| next <= self.content.last_snapshot) {
                 continue;
             }
@@ -126,8 +126,8 @@ impl Found {
     /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power cut can bring
     /// back some of the files that were deleted.
     fn drop_garbage(&mut self, files: &impl Files) -> Result<(), OpenError> {
-        let logs = &mut self.tail.logs;
-        let covered = logs.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
+        let segments = &mut self.tail.segments;
+        let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
         let mut begin = 0;
         for (index, pair) in covered.enumerate() {
             let name = file_name("log", pair[0]);
@@ -137,7 +137,7 @@ impl Found {
                 begin = index + 1;
             }
         }
-        logs.drain(..begin);
+        segments.drain(..begin);
         Ok(())
     }
 }
@@ -226,8 +226,8 @@ pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         name => name.map_err(failed)?,
     };
-    let found = Listing::found(files).map_err(failed)?;
-    if name.is_empty() && found != Listing::default() {
+    let found = Manifest::found(files).map_err(failed)?;
+    if name.is_empty() && found != Manifest::default() {
         return Err(OpenError::Missing("site".to_owned()));
     }
     Ok(String::from_utf8(name).ok().filter(|name| !name.is_empty()))

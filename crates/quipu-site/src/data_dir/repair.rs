@@ -7,7 +7,7 @@ use std::num::NonZeroU64;
 use quipu_crdt::ReplicaId;
 use quipu_store::{Cursor, FORMAT, Receipt, Store, keys_of};
 
-use super::listing::{Listing, file_name};
+use super::manifest::{Manifest, file_name};
 use super::open::read_record;
 use super::record::{HEAD, records};
 use super::{File, Files, Keeper, OpenError, distance, read_from, read_name, write_name};
@@ -56,14 +56,14 @@ pub fn repair<F: Files>(
     let failed = |error| OpenError::File("folder".to_owned(), error);
     let known = if name.is_some() { None } else { read_name(from)? };
     let name = name.map(str::to_owned).or(known).ok_or_else(|| OpenError::Missing("site".to_owned()))?;
-    let found = Listing::found(from).map_err(failed)?;
-    let must = Listing::read(from).unwrap_or_default();
+    let found = Manifest::found(from).map_err(failed)?;
+    let must = Manifest::read(from).unwrap_or_default();
     let mut repair = Repair { from, must: &must, done: Repaired::default() };
-    repair.done.lacks_manifest = must == Listing::default();
-    let missing = must.logs.iter().filter(|log| found.logs.binary_search(log).is_err());
-    let missing = missing.map(|log| Lost { file: file_name("log", *log), from: 0, until: 0 });
+    repair.done.lacks_manifest = must == Manifest::default();
+    let missing = must.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
+    let missing = missing.map(|segment| Lost { file: file_name("log", *segment), from: 0, until: 0 });
     repair.done.lost.extend(missing);
-    let begins_late = found.snapshot.is_none() && found.logs.first() > Some(&0);
+    let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
     repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
         None => repair.mend(to, &found, &mut progress).map_err(failed)?,
@@ -76,13 +76,13 @@ pub fn repair<F: Files>(
 struct Repair<'a, F> {
     from: &'a F,
     /// The files that must be there.
-    must: &'a Listing,
+    must: &'a Manifest,
     done: Repaired,
 }
 
 impl<F: Files> Repair<'_, F> {
     /// Copies all valid records. Positions in the new WAL begin at 0.
-    fn mend(&mut self, to: &F, found: &Listing, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+    fn mend(&mut self, to: &F, found: &Manifest, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let mut keeper = Keeper::new(to.clone(), None);
         let snapshot = found.snapshot.filter(|snapshot| {
             progress(&file_name("copy", *snapshot));
@@ -92,13 +92,13 @@ impl<F: Files> Repair<'_, F> {
             self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
-        let (mut end, mut last_snapshot, mut logs) = (0, None, Vec::new());
-        for (index, base) in found.logs.iter().enumerate() {
+        let (mut end, mut last_snapshot, mut segments) = (0, None, Vec::new());
+        for (index, base) in found.segments.iter().enumerate() {
             let name = file_name("log", *base);
             progress(&name);
             let file = to.create(&file_name("log", end))?;
-            logs.push(end);
-            let next = found.logs.get(index + 1).copied();
+            segments.push(end);
+            let next = found.segments.get(index + 1).copied();
             for (at, record) in self.read_wal(&name, *base, next)?.records {
                 if snapshot.is_some_and(|snapshot| snapshot <= base + at) {
                     last_snapshot.get_or_insert(end);
@@ -116,14 +116,14 @@ impl<F: Files> Repair<'_, F> {
             keeper.lose_snapshot();
         }
         to.sync()?;
-        keeper.note(&logs, end)
+        keeper.note(&segments, end)
     }
 
     /// Applies all valid records, and skips what is lost.
     fn go_on_alone(
         &mut self,
         to: &F,
-        found: &Listing,
+        found: &Manifest,
         me: ReplicaId,
         progress: &mut impl FnMut(&str),
     ) -> io::Result<()> {
@@ -139,13 +139,13 @@ impl<F: Files> Repair<'_, F> {
         }
         let mut store = store.unwrap_or_else(|| Store::new(me, seed));
         let mut lacks_flush = false;
-        for (index, base) in found.logs.iter().enumerate() {
+        for (index, base) in found.segments.iter().enumerate() {
             let name = file_name("log", *base);
             progress(&name);
-            let log = self.read_wal(&name, *base, found.logs.get(index + 1).copied())?;
-            self.done.keys.extend(log.lost_keys);
-            lacks_flush |= log.lacks_flush;
-            for (_, frame) in log.records {
+            let segment = self.read_wal(&name, *base, found.segments.get(index + 1).copied())?;
+            self.done.keys.extend(segment.lost_keys);
+            lacks_flush |= segment.lacks_flush;
+            for (_, frame) in segment.records {
                 match store.receive(&frame) {
                     Ok(Receipt::Early) => {
                         self.done.keys.extend(keys_of(&frame).0);
@@ -203,7 +203,7 @@ impl<F: Files> Repair<'_, F> {
     /// Reads the valid records of a file of the WAL, up to the position at which the next one begins.
     fn read_wal(&mut self, name: &str, base: u64, next: Option<u64>) -> io::Result<Salvaged> {
         let mut bytes = read_from(&self.from.open(name)?, 0)?;
-        let next = next.or_else(|| self.must.logs.iter().copied().find(|log| *log > base));
+        let next = next.or_else(|| self.must.segments.iter().copied().find(|segment| *segment > base));
         bytes.truncate(next.map_or(bytes.len(), |next| distance(base, next)));
         // The newest file has at least what was synced.
         let least = distance(base, next.unwrap_or(self.must.synced).max(base));

@@ -2,14 +2,14 @@
 
 use std::io;
 
-use super::listing::file_name;
+use super::manifest::file_name;
 use super::{File, Files, distance};
 
-/// The WAL of an opened directory, for its [`Writer`].
+/// The WAL of an opened directory, for its [`WalWriter`].
 #[derive(Clone, Debug, Default)]
 pub struct Tail {
     /// The positions at which the files begin, ascending.
-    pub logs: Vec<u64>,
+    pub segments: Vec<u64>,
     /// The position before which the newest snapshot covers the WAL.
     pub snapshot: Option<u64>,
     /// The WAL is certainly on disk up to this position.
@@ -22,7 +22,7 @@ pub struct Tail {
 ///
 /// Records are [added](Self::add) in memory, [written](Self::write) to a file, and then [synced](Self::begin_sync). They
 /// stay in memory until they are synced. After an error, call [`write`](Self::write) again until it succeeds.
-pub struct Writer<F: Files> {
+pub struct WalWriter<F: Files> {
     files: F,
     tail: Tail,
     /// The newest file, unless a new one must begin.
@@ -36,7 +36,7 @@ pub struct Writer<F: Files> {
 }
 
 /// A sync that can run while the WAL is written.
-pub struct Sync<F: File> {
+pub struct PendingSync<F: File> {
     file: F,
     until: u64,
 }
@@ -48,14 +48,14 @@ pub struct Synced {
     result: io::Result<()>,
 }
 
-impl<F: File> Sync<F> {
+impl<F: File> PendingSync<F> {
     /// Waits for the disk.
     pub fn run(self) -> Synced {
         Synced { until: self.until, result: self.file.sync() }
     }
 }
 
-impl<F: Files> Writer<F> {
+impl<F: Files> WalWriter<F> {
     /// Continues the WAL of a directory. The first [`write`](Self::write) begins a new file.
     pub fn new(files: F, tail: Tail) -> Self {
         let written = tail.synced;
@@ -68,8 +68,8 @@ impl<F: Files> Writer<F> {
     }
 
     /// The positions at which the files of the WAL begin, ascending.
-    pub fn logs(&self) -> &[u64] {
-        &self.tail.logs
+    pub fn segments(&self) -> &[u64] {
+        &self.tail.segments
     }
 
     /// The position after the last record.
@@ -99,7 +99,7 @@ impl<F: Files> Writer<F> {
 
     /// True if the next [`write`](Self::write) syncs the file and begins a new one, unless a sync is running.
     pub fn is_file_full(&self) -> bool {
-        self.file.is_some() && self.written - self.base() >= F::LOG_FILE
+        self.file.is_some() && self.written - self.base() >= F::SEGMENT_SIZE
     }
 
     /// Adds records, which the next [`write`](Self::write) writes.
@@ -131,11 +131,11 @@ impl<F: Files> Writer<F> {
     }
 
     /// Begins to sync what was written. Returns `None` if nothing is to be synced, or a sync is running.
-    pub fn begin_sync(&mut self) -> Option<Sync<F::File>> {
+    pub fn begin_sync(&mut self) -> Option<PendingSync<F::File>> {
         let file =
             self.file.as_ref().filter(|_| self.syncing.is_none() && self.written > self.tail.synced)?;
         self.syncing = Some(self.written);
-        Some(Sync { file: file.clone(), until: self.written })
+        Some(PendingSync { file: file.clone(), until: self.written })
     }
 
     /// Notes the result of a sync.
@@ -172,8 +172,8 @@ impl<F: Files> Writer<F> {
 
     /// Leaves out the files that only hold records before a position. The [`Keeper`](super::Keeper) deletes them.
     pub fn drop_before(&mut self, position: u64) {
-        let count = self.tail.logs.iter().skip(1).take_while(|next| **next <= position).count();
-        self.tail.logs.drain(..count);
+        let count = self.tail.segments.iter().skip(1).take_while(|next| **next <= position).count();
+        self.tail.segments.drain(..count);
     }
 
     /// Begins a new file at the last synced position, and makes it durable with everything that follows.
@@ -186,13 +186,13 @@ impl<F: Files> Writer<F> {
         let base = self.tail.synced;
         self.files.rename(UNFINISHED, &file_name("log", base))?;
         self.files.sync()?;
-        if self.tail.logs.last() != Some(&base) {
+        if self.tail.segments.last() != Some(&base) {
             // Nothing after the new file's beginning counts in the previous one. The release with format 4 reads it.
-            if let Some(previous) = self.tail.logs.last() {
+            if let Some(previous) = self.tail.segments.last() {
                 let _ =
                     self.files.open(&file_name("log", *previous)).and_then(|file| file.cut(base - previous));
             }
-            self.tail.logs.push(base);
+            self.tail.segments.push(base);
         }
         self.file = Some(file);
         self.tail.synced = self.end();
@@ -202,7 +202,7 @@ impl<F: Files> Writer<F> {
     }
 
     fn base(&self) -> u64 {
-        self.tail.logs.last().copied().unwrap_or(0)
+        self.tail.segments.last().copied().unwrap_or(0)
     }
 }
 

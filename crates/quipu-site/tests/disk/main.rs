@@ -10,7 +10,8 @@ mod simulated;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    File as _, Files as _, Keeper, Sync, Writer, append_record, file_name, has_manifest, identify, open,
+    File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest, identify,
+    open,
 };
 use quipu_store::{Cursor, Replies, Reply, Store};
 use simulated::{Disk, Open};
@@ -21,12 +22,12 @@ const SEEDS: u64 = 1_000;
 /// A process that counts in a directory.
 struct Process {
     store: Store,
-    writer: Writer<Disk>,
+    writer: WalWriter<Disk>,
     keeper: Keeper<Disk>,
     /// True once its own file of the WAL was written.
     has_file: bool,
     /// A sync that is running.
-    sync: Option<Sync<Open>>,
+    sync: Option<PendingSync<Open>>,
     /// The unfinished snapshot: the position before which it covers the WAL, and the place at which its next part begins.
     snapshot: Option<(u64, Option<Cursor>)>,
 }
@@ -59,7 +60,7 @@ impl Process {
             return Err("a frame is missing in the middle of the log".to_owned());
         }
         let keeper = Keeper::new(disk.clone(), opened.tail.snapshot);
-        let writer = Writer::new(disk.clone(), opened.tail);
+        let writer = WalWriter::new(disk.clone(), opened.tail);
         Ok(Self { store: opened.content.store, writer, keeper, has_file: false, sync: None, snapshot: None })
     }
 
@@ -125,7 +126,7 @@ fn run(seed: u64) -> Result<usize, String> {
                 }
             }
             80..87 => process.snapshot(),
-            87..90 => _ = process.keeper.note(process.writer.logs(), process.writer.synced()),
+            87..90 => _ = process.keeper.note(process.writer.segments(), process.writer.synced()),
             90..93 => disk.set_room(if rng.bool() { rng.usize(..300) } else { usize::MAX }),
             93..95 => disk.set_failing(if rng.bool() { rng.usize(1..4) } else { 0 }),
             _ => {
@@ -193,7 +194,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
             process.snapshot();
         }
     }
-    process.keeper.note(process.writer.logs(), process.writer.synced()).unwrap();
+    process.keeper.note(process.writer.segments(), process.writer.synced()).unwrap();
     let names = disk.list().unwrap().into_iter().filter(|name| name.contains("-0"));
     let names: Vec<String> = names.collect();
     assert!(names.len() > 5 && names[0].starts_with("copy"), "{names:?}");
@@ -221,7 +222,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
         process.writer.synced()
     };
     let middle = commit(&mut process);
-    process.keeper.note(process.writer.logs(), middle).unwrap();
+    process.keeper.note(process.writer.segments(), middle).unwrap();
     let other = disk.snapshot();
     commit(&mut process);
     // Another process has continued from the middle.
@@ -251,11 +252,11 @@ fn a_copied_directory_has_another_number() {
 fn a_full_disk_does_not_look_like_a_deleted_manifest() {
     let (disk, mut rng) = (Disk::new(1), fastrand::Rng::with_seed(1));
     let mut process = Process::start(&disk, 1).unwrap();
-    while process.writer.logs().len() < 3 {
+    while process.writer.segments().len() < 3 {
         process.commit(&mut rng);
         process.writer.write().and_then(|()| process.writer.sync()).unwrap();
     }
-    let (logs, synced) = (process.writer.logs(), process.writer.synced());
+    let (logs, synced) = (process.writer.segments(), process.writer.synced());
     process.keeper.note(logs, synced).unwrap();
     disk.set_room(0);
     assert!(process.keeper.note(&logs[1..], synced).is_err());

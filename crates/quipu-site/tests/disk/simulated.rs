@@ -153,7 +153,7 @@ impl Files for Disk {
     type File = Open;
 
     const SECTOR: usize = SECTOR;
-    const LOG_FILE: u64 = 150;
+    const SEGMENT_SIZE: u64 = 150;
 
     fn list(&self) -> io::Result<Vec<String>> {
         Ok(self.0.borrow().names.keys().cloned().collect())

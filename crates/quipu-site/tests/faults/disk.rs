@@ -2,8 +2,8 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    Files, HEAD, Keeper, OpenError, Tail, Writer, append_record, file_name, identify, is_behind, mark_behind,
-    open, record, records,
+    Files, HEAD, Keeper, OpenError, Tail, WalWriter, append_record, file_name, identify, is_behind,
+    mark_behind, open, record, records,
 };
 use quipu_site::{Entry, Opened, SnapshotStep, Wal};
 use quipu_store::Frame;
@@ -22,7 +22,7 @@ pub(crate) struct Directory {
 
 /// A WAL whose frames are also kept in memory.
 pub(crate) struct DirectoryWal {
-    writer: Writer<Disk>,
+    writer: WalWriter<Disk>,
     pub(crate) frames: Vec<Kept>,
 }
 
@@ -42,7 +42,7 @@ impl Default for Directory {
 
 impl Directory {
     fn new(disk: Disk) -> Self {
-        let wal = DirectoryWal { writer: Writer::new(disk.clone(), Tail::default()), frames: Vec::new() };
+        let wal = DirectoryWal { writer: WalWriter::new(disk.clone(), Tail::default()), frames: Vec::new() };
         Self { keeper: Keeper::new(disk.clone(), None), disk, wal, last_snapshot: 0, incarnation: None }
     }
 
@@ -71,7 +71,7 @@ impl Directory {
         found.content.store.set_directories(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot;
-        self.wal.writer = Writer::new(self.disk.clone(), found.tail);
+        self.wal.writer = WalWriter::new(self.disk.clone(), found.tail);
         self.sync();
         self.wal.read_frames(&self.disk);
         Ok(found.content)
@@ -88,7 +88,7 @@ impl Directory {
     /// Writes and syncs the WAL, however often that fails.
     pub(crate) fn sync(&mut self) {
         while self.wal.writer.write().and_then(|()| self.wal.writer.sync()).is_err() {}
-        let _ = self.keeper.note(self.wal.writer.wals(), self.wal.writer.synced());
+        let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
     }
 
     /// Saves a part of a snapshot. Returns the position of a snapshot that has ended, and the size of a complete one.
@@ -130,7 +130,7 @@ impl Directory {
 
     pub(crate) fn drop_wal_before(&mut self, position: u64) {
         self.wal.writer.drop_before(position);
-        let _ = self.keeper.note(self.wal.writer.wals(), self.wal.writer.synced());
+        let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
         let begin = self.wal.begin();
         self.wal.frames.retain(|kept| kept.at >= begin);
     }
@@ -161,7 +161,7 @@ impl DirectoryWal {
     /// Reads all frames from the files.
     fn read_frames(&mut self, disk: &Disk) {
         self.frames.clear();
-        let wals = self.writer.wals();
+        let wals = self.writer.segments();
         for (index, base) in wals.iter().enumerate() {
             let mut bytes = disk.open(&file_name("log", *base)).expect("the file is there").bytes();
             if let Some(next) = wals.get(index + 1) {
@@ -180,7 +180,7 @@ impl DirectoryWal {
 
 impl Wal for DirectoryWal {
     fn begin(&self) -> u64 {
-        self.writer.wals().first().copied().unwrap_or(0)
+        self.writer.segments().first().copied().unwrap_or(0)
     }
 
     fn end(&self) -> u64 {

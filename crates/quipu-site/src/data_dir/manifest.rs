@@ -12,11 +12,11 @@ const TITLE: &str = "quipu folder 1";
 
 /// The files of a directory, as they are or as they must be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Listing {
+pub(super) struct Manifest {
     /// The position before which the newest snapshot covers the WAL.
     pub(super) snapshot: Option<u64>,
     /// The positions at which the files of the WAL begin, ascending.
-    pub(super) logs: Vec<u64>,
+    pub(super) segments: Vec<u64>,
     /// The WAL is synced at least up to here.
     pub(super) synced: u64,
     /// The WAL builds on content that is lost. Another site must send it.
@@ -33,7 +33,7 @@ pub fn file_name(kind: &str, position: u64) -> String {
 /// # Errors
 /// An error of the disk.
 pub fn has_manifest(files: &impl Files) -> io::Result<bool> {
-    Ok(files.list()?.iter().any(|name| name == Listing::NAME || name == Listing::OUTDATED))
+    Ok(files.list()?.iter().any(|name| name == Manifest::NAME || name == Manifest::OUTDATED))
 }
 
 /// Returns the position in the name of a file of this kind.
@@ -41,7 +41,7 @@ fn position(name: &str, kind: &str) -> Option<u64> {
     name.strip_prefix(kind)?.strip_prefix('-')?.parse().ok()
 }
 
-impl Listing {
+impl Manifest {
     /// The name of the file that says what must be there.
     pub(super) const NAME: &str = "folder";
 
@@ -63,29 +63,31 @@ impl Listing {
         if lines.next()? != TITLE || !text.ends_with("\nend\n") {
             return None;
         }
-        let mut listing = Self::default();
+        let mut manifest = Self::default();
         for line in lines.take_while(|line| *line != "end") {
             let (arg, position) = line.split_once(' ')?;
             let position = position.parse().ok()?;
             match arg {
-                "copy" => listing.snapshot = Some(position),
-                "log" => listing.logs.push(position),
-                "synced" => listing.synced = position,
-                "lacks-copy" => listing.lacks_snapshot = true,
+                "copy" => manifest.snapshot = Some(position),
+                "log" => manifest.segments.push(position),
+                "synced" => manifest.synced = position,
+                "lacks-copy" => manifest.lacks_snapshot = true,
                 // A later release may say more.
                 _ => {}
             }
         }
-        Some(listing)
+        Some(manifest)
     }
 
     /// Writes what must be there.
     pub(super) fn write(&self, files: &impl Files) -> io::Result<()> {
         let mut text = format!("{TITLE}\n");
         let snapshot = self.snapshot.iter().map(|snapshot| ("copy", snapshot));
-        let logs = self.logs.iter().map(|log| ("log", log));
+        let segments = self.segments.iter().map(|segment| ("log", segment));
         let lacks_snapshot = self.lacks_snapshot.then_some(("lacks-copy", &0));
-        for (arg, position) in snapshot.chain(logs).chain([("synced", &self.synced)]).chain(lacks_snapshot) {
+        for (arg, position) in
+            snapshot.chain(segments).chain([("synced", &self.synced)]).chain(lacks_snapshot)
+        {
             let _ = writeln!(text, "{arg} {position}");
         }
         replace(files, Self::NAME, (text + "end\n").as_bytes())
@@ -95,7 +97,7 @@ impl Listing {
     pub(super) fn is_replaced(&self, name: &str) -> bool {
         let is_before =
             |kind, first: Option<u64>| position(name, kind) < first && position(name, kind).is_some();
-        is_before("copy", self.snapshot) || is_before("log", self.logs.first().copied())
+        is_before("copy", self.snapshot) || is_before("log", self.segments.first().copied())
     }
 
     /// Lists the files that are there. Nothing else is known.
@@ -106,7 +108,7 @@ impl Listing {
             lean::sort(&mut positions);
             positions
         };
-        Ok(Self { snapshot: of("copy").pop(), logs: of("log"), ..Self::default() })
+        Ok(Self { snapshot: of("copy").pop(), segments: of("log"), ..Self::default() })
     }
 
     /// Returns the name of a file that must be there, but is not in `found`.
@@ -116,16 +118,17 @@ impl Listing {
         {
             return Ok(Some(file_name("copy", snapshot)));
         }
-        let mut missing = self.logs.iter().filter(|log| found.logs.binary_search(log).is_err());
-        let missing = missing.next().map(|log| file_name("log", *log));
+        let mut missing =
+            self.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
+        let missing = missing.next().map(|segment| file_name("log", *segment));
         Ok(if missing.is_some() && self.is_outdated(found, files)? { None } else { missing })
     }
 
     /// True if the directory was used after this list was written. The release with format 4 writes no list, and deletes
     /// files that are no longer needed.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
-        let newest = found.logs.last().copied();
-        if found.snapshot != self.snapshot || newest > self.logs.last().copied() {
+        let newest = found.segments.last().copied();
+        if found.snapshot != self.snapshot || newest > self.segments.last().copied() {
             return Ok(true);
         }
         match newest.filter(|newest| *newest == self.synced) {
