@@ -8,7 +8,7 @@ use super::{File, Files, PART, identity, read_from, read_name, replace, write_na
 /// Maximum number of attempts. Each failed one means that the site has replaced a file by a newer one.
 const ATTEMPTS: usize = 10;
 
-/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The snapshot opens with the content of a moment
+/// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
 /// between the call and its end.
 ///
 /// # Errors
@@ -17,7 +17,7 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match snapshot(from, to, &mut progress) {
+        match copy(from, to, &mut progress) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && attempts < ATTEMPTS => {
                 to.list()?.iter().try_for_each(|name| to.remove(name))?;
             }
@@ -26,7 +26,7 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
     }
 }
 
-fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
+fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
     let name = read_name(from).map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
     let (must, found) = (Manifest::read(from)?, Manifest::found(from)?);
     // The site may have begun a new file since it has written the list.
@@ -38,7 +38,7 @@ fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::R
     let manifest = Manifest { snapshot: found.snapshot, segments, ..must };
     let mut size = 0;
     let snapshot = manifest.snapshot.map(|snapshot| file_name("copy", snapshot));
-    // The snapshot of the content needs the WAL up to its end, so that comes later.
+    // The snapshot needs the WAL up to its end, so that comes later.
     for name in snapshot.into_iter().chain(manifest.segments.iter().map(|segment| file_name("log", *segment)))
     {
         let (source, target) = (from.open(&name)?, to.create(&name)?);
@@ -55,7 +55,7 @@ fn snapshot<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::R
         target.sync()?;
         size += at;
     }
-    // The snapshot knows of which directory it is one, but does not have its number.
+    // The copy knows of which directory it is one, but does not have its number.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         file => replace(to, identity::NAME, &read_from(&file?, 0)?)?,

@@ -57,7 +57,7 @@ impl Process {
         let me = ReplicaId::new(NodeName::new("paris"), incarnation);
         let opened = open(disk, me, incarnation).map_err(|error| error.to_string())?;
         if !opened.content.waiting.is_empty() {
-            return Err("a frame is missing in the middle of the log".to_owned());
+            return Err("a frame is missing in the middle of the WAL".to_owned());
         }
         let keeper = Keeper::new(disk.clone(), opened.tail.snapshot);
         let writer = WalWriter::new(disk.clone(), opened.tail);
@@ -201,7 +201,7 @@ fn a_missing_emptied_or_shortened_file_is_named() {
     for name in names {
         let length = disk.open(&name).unwrap().bytes().len();
         for left in [None, Some(0), Some(length / 2), Some(length - 1)] {
-            let disk = disk.snapshot();
+            let disk = disk.copy();
             match left {
                 None => disk.remove(&name).unwrap(),
                 Some(left) => disk.open(&name).unwrap().cut(left as u64).unwrap(),
@@ -223,7 +223,7 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
     };
     let middle = commit(&mut process);
     process.keeper.note(process.writer.segments(), middle).unwrap();
-    let other = disk.snapshot();
+    let other = disk.copy();
     commit(&mut process);
     // Another process has continued from the middle.
     let mut process = Process::start(&other, 2).unwrap();
@@ -239,7 +239,7 @@ fn a_copied_directory_has_another_number() {
     let (disk, number) =
         (Disk::new(1), |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap());
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);
-    let snapshot = disk.snapshot();
+    let snapshot = disk.copy();
     disk.cut_power();
     assert_eq!(number(&disk, 3, false), [1]);
     assert_eq!([4, 5].map(|new| number(&snapshot, new, false)), [[4], [4]]);

@@ -31,7 +31,7 @@ struct State {
     failing: usize,
     /// Number of faults so far.
     faults: usize,
-    /// The number of this disk, and of its snapshots and all theirs.
+    /// The number of this disk, and of its copies and all theirs.
     number: u128,
     snapshots: Rc<Cell<u128>>,
 }
@@ -78,7 +78,7 @@ impl Disk {
     }
 
     /// Returns a copy of the directory, as processes see it.
-    pub(crate) fn snapshot(&self) -> Self {
+    pub(crate) fn copy(&self) -> Self {
         let mut state = self.0.borrow().clone();
         for node in &mut state.nodes {
             (node.saved, node.dirty) = (node.bytes.clone(), BTreeSet::new());

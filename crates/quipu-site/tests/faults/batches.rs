@@ -19,7 +19,7 @@ impl World {
         let place = site.place_of(b"xp", true, true);
         if site.is_here(&place) {
             let reply = self.call(at, &lines[0]);
-            self.tell(|| format!("s{at}: {} -> {reply:?}", lines[0]));
+            self.trace(|| format!("s{at}: {} -> {reply:?}", lines[0]));
             if matches!(reply, Reply::Status(_)) {
                 self.call(at, &lines[1]);
             }

@@ -4,7 +4,7 @@ use quipu_store::{FORMAT, OLDEST};
 
 use crate::disk::Directory;
 use crate::expiry::SKEW;
-use crate::misdeeds::Misdeed;
+use crate::sabotage::Sabotage;
 use crate::world::World;
 
 /// The faults that can happen in a run.
@@ -19,7 +19,7 @@ pub(crate) struct Class {
     pub(crate) kills: bool,
     /// A stop is a power cut, which takes what was not synced.
     pub(crate) power: bool,
-    /// Length of the WAL after which the content is copied and the WAL is shortened.
+    /// Length of the WAL after which a snapshot is saved and the WAL is shortened.
     pub(crate) keeps: usize,
     pub(crate) clients: Clients,
     pub(crate) event: Event,
@@ -54,7 +54,7 @@ pub(crate) enum Event {
     Cut,
     /// A bit of a stopped site's WAL changes.
     Damage,
-    /// A directory is replaced with an earlier snapshot.
+    /// A directory is replaced with an earlier copy.
     Backup,
     /// A copy of a directory runs as another site, at first alone.
     Twin,
@@ -104,8 +104,8 @@ pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
     Class { name: "power cuts: lost tail, torn record", power: true, kills: true, event: Event::Cut, ..CALM },
     Class { name: "damaged records", kills: true, event: Event::Damage, ..CALM },
-    Class { name: "restored old folders", kills: true, event: Event::Backup, ..CALM },
-    Class { name: "copied folders that run twice", kills: true, event: Event::Twin, ..CALM },
+    Class { name: "restored old directories", kills: true, event: Event::Backup, ..CALM },
+    Class { name: "copied directories that run twice", kills: true, event: Event::Twin, ..CALM },
     Class { name: "long absence of a forgotten site", keeps: 10, event: Event::Forget, ..CALM },
     Class {
         name: "halves that forget each other",
@@ -119,9 +119,9 @@ pub(crate) const CLASSES: [Class; 36] = [
     Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
     Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
     Class { name: "a wrong clock at one of two sites", sites: 2, event: Event::WrongClock, ..CALM },
-    Class { name: "a wrong clock and a journal", event: Event::WrongClock, ..SHARED_LOG },
+    Class { name: "a wrong clock and a shared log", event: Event::WrongClock, ..SHARED_LOG },
     Class { name: "releases that change one site at a time", event: Event::Upgrade, ..CALM },
-    Class { name: "deadlines that pass while sites are apart", kills: true, event: Event::Expiry, ..CALM },
+    Class { name: "keys that expire while sites are apart", kills: true, event: Event::Expiry, ..CALM },
     Class {
         name: "patches and killed processes",
         clients: Clients::Strings,
@@ -165,7 +165,7 @@ pub(crate) const CLASSES: [Class; 36] = [
         ..CALM
     },
     Class {
-        name: "homes and restored old folders",
+        name: "homes and restored old directories",
         clients: Clients::Homes,
         kills: true,
         event: Event::Backup,
@@ -173,8 +173,8 @@ pub(crate) const CLASSES: [Class; 36] = [
     },
     Class { name: "stocks, partitions and killed processes", loses: true, event: Event::Cut, ..STOCKS },
     Class { name: "stocks and power cuts", power: true, event: Event::Cut, ..STOCKS },
-    Class { name: "stocks and restored old folders", event: Event::Backup, ..STOCKS },
-    Class { name: "stocks and copied folders that run twice", event: Event::Twin, ..STOCKS },
+    Class { name: "stocks and restored old directories", event: Event::Backup, ..STOCKS },
+    Class { name: "stocks and copied directories that run twice", event: Event::Twin, ..STOCKS },
     Class {
         name: "stocks and long absence of a forgotten site",
         kills: false,
@@ -194,25 +194,25 @@ pub(crate) const CLASSES: [Class; 36] = [
         shared_log: false,
     },
     Class {
-        name: "a journal, lost answers and killed processes",
+        name: "a shared log, lost answers and killed processes",
         loses: true,
         kills: true,
         event: Event::Cut,
         ..SHARED_LOG
     },
-    Class { name: "a journal and sites that join", kills: true, event: Event::Join, ..SHARED_LOG },
-    Class { name: "a journal and deadlines", kills: true, event: Event::Expiry, ..SHARED_LOG },
-    Class { name: "a journal that loses its end", kills: true, event: Event::Fallback, ..SHARED_LOG },
-    Class { name: "a journal and sites without disks", kills: true, event: Event::Diskless, ..SHARED_LOG },
+    Class { name: "a shared log and sites that join", kills: true, event: Event::Join, ..SHARED_LOG },
+    Class { name: "a shared log and expiry", kills: true, event: Event::Expiry, ..SHARED_LOG },
+    Class { name: "a shared log that loses its end", kills: true, event: Event::Fallback, ..SHARED_LOG },
+    Class { name: "a shared log and sites without disks", kills: true, event: Event::Diskless, ..SHARED_LOG },
     Class {
-        name: "a journal and patches",
+        name: "a shared log and patches",
         clients: Clients::Strings,
         kills: true,
         event: Event::Cut,
         ..SHARED_LOG
     },
     Class {
-        name: "sites that change from links to a journal and back",
+        name: "sites that change from links to a shared log and back",
         kills: true,
         event: Event::Switch,
         ..CALM
@@ -220,11 +220,11 @@ pub(crate) const CLASSES: [Class; 36] = [
 ];
 
 /// Runs one seed, and returns the events before a failure.
-pub(crate) fn run(class: Class, seed: u64, misdeed: Option<Misdeed>) -> Result<(), String> {
-    let mut world = World::new(class, seed, misdeed);
+pub(crate) fn run(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Result<(), String> {
+    let mut world = World::new(class, seed, sabotage);
     let result = if class.event == Event::WrongClock { world.play_clocks() } else { play(&mut world) };
     result.map_err(|problem| {
-        format!("{}, seed {seed}: {problem}\n{}", class.name, world.story.unwrap_or_default().join("\n"))
+        format!("{}, seed {seed}: {problem}\n{}", class.name, world.events.unwrap_or_default().join("\n"))
     })
 }
 
@@ -269,7 +269,7 @@ fn play(world: &mut World) -> Result<(), String> {
     }
     world.calm()?;
     if world.class.event == Event::Expiry {
-        world.level_clocks()?;
+        world.align_clocks()?;
     }
     if world.class.clients == Clients::Homes {
         world.check_homes()?;
@@ -310,7 +310,7 @@ impl World {
         if self.class.event == Event::Diskless {
             self.places[site].directory = Directory::default();
         }
-        self.tell(|| format!("s{site} crashes"));
+        self.trace(|| format!("s{site} crashes"));
     }
 
     fn restart(&mut self) {
@@ -342,7 +342,7 @@ impl World {
             Event::Join if self.class.shared_log && self.rng.bool() => {
                 // The engine has its messages on disk, and sites may remove some.
                 self.now += 300_000;
-                self.tell(|| "some minutes pass".to_owned());
+                self.trace(|| "some minutes pass".to_owned());
             }
             Event::Join if self.places.len() < 5 + usize::from(self.class.shared_log) => {
                 let site = self.add_place(Directory::default());
@@ -400,7 +400,7 @@ impl World {
     }
 
     /// Corrects all clocks, and waits until they agree.
-    fn level_clocks(&mut self) -> Result<(), String> {
+    fn align_clocks(&mut self) -> Result<(), String> {
         self.places.iter_mut().for_each(|place| place.lead = 0);
         self.now += SKEW;
         self.calm()?;
@@ -423,42 +423,42 @@ impl World {
             // Both ends notice it at once.
             (0..self.places.len()).for_each(|other| self.unlink(site, other));
         }
-        self.tell(|| format!("s{site} is cut off ({kind})"));
+        self.trace(|| format!("s{site} is cut off ({kind})"));
     }
 
     /// Makes a backup of a directory, or replaces the directory with its backup.
     pub(crate) fn restore(&mut self, site: usize) {
         self.commit(site);
         let Some(backup) = self.places[site].backup.take() else {
-            self.places[site].backup = Some(self.places[site].directory.snapshot());
+            self.places[site].backup = Some(self.places[site].directory.copy());
             return;
         };
-        self.tell(|| format!("s{site} is restored from a backup"));
+        self.trace(|| format!("s{site} is restored from a backup"));
         self.stop(site);
         self.lose_directory(site, backup);
         self.start(site);
     }
 
-    /// Starts a snapshot of a site's directory as a site of its own. At first it is cut off.
+    /// Starts a copy of a site's directory as a site of its own. At first it is cut off.
     fn copy_directory(&mut self, site: usize) {
         self.commit(site);
         if self.site(site).is_loading() {
             return;
         }
-        let directory = self.places[site].directory.snapshot();
+        let directory = self.places[site].directory.copy();
         let twin = self.add_place(directory);
-        // The snapshot first runs under the name of the original.
+        // The copy first runs under the name of the original.
         let name = self.places[site].name.clone();
         self.places[twin].name = name;
         self.start(twin);
         let incarnation = self.site(twin).store.id();
-        self.snapshots.insert(incarnation);
+        self.twins.insert(incarnation);
         (0..3).for_each(|_| self.use_site(twin));
         self.crash(twin);
         self.places[twin].name = format!("s{twin}");
         self.start(twin);
         self.cut(twin);
-        self.tell(|| format!("s{twin} is a copy of s{site}"));
+        self.trace(|| format!("s{twin} is a copy of s{site}"));
     }
 
     /// Cuts a site off until the others forget it, or lets it return.
@@ -470,10 +470,10 @@ impl World {
         (1..self.places.len()).for_each(|other| self.unlink(0, other));
         if !self.site(1).is_loading() && self.site(1).forget("s0") == Ok(true) {
             self.commit(1);
-            self.tell(|| "s0 is forgotten".to_owned());
+            self.trace(|| "s0 is forgotten".to_owned());
         } else if self.rng.u8(..4) == 0 {
             self.cuts.clear();
-            self.tell(|| "s0 returns".to_owned());
+            self.trace(|| "s0 returns".to_owned());
         }
     }
 }

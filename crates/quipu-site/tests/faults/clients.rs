@@ -7,7 +7,7 @@ use quipu_store::{Frame, Reply};
 
 use crate::classes::{Clients, Event};
 use crate::history::{Change, End, Operation};
-use crate::misdeeds::Misdeed;
+use crate::sabotage::Sabotage;
 use crate::world::World;
 
 /// Approximate length of a long string. Shorter ones are written as a whole.
@@ -97,7 +97,7 @@ impl World {
         self.refresh(site, &name, &change);
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site}: {command} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         // A removal or expiry that finds nothing changes nothing.
         let finds = reply != Reply::Integer(0);
         if finds && matches!(change, Change::Expire(_)) && self.class.event == Event::Clock {
@@ -126,7 +126,7 @@ impl World {
         };
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site}: {command} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let is_done = matches!(change, Change::Add(_)) || reply != Reply::Integer(0);
         // Sites of an earlier release cannot change single bits.
         if is_done && !matches!(reply, Reply::Error(_)) {
@@ -151,7 +151,7 @@ impl World {
         };
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site}: {command} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         // Sites of an earlier release have no sorted sets. A plain write of the same score replies with 0, and is one.
         let is_write = matches!(change, Change::Write(..));
         if !matches!(reply, Reply::Error(_)) && (is_write || reply != Reply::Integer(0)) {
@@ -216,7 +216,7 @@ impl World {
     ) {
         let seen = self.site(site).store.version();
         let reply = self.call(site, command);
-        self.tell(|| format!("s{site}: {command} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let after = self.list(site, &key);
         let taken = before.iter().filter(|value| !after.contains(value));
         let taken = taken.filter_map(|value| self.history.place_of(&key, *value)).collect();
@@ -267,7 +267,7 @@ impl World {
         };
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site}: {command:.40} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command:.40} -> {reply:?}"));
         if reply != Reply::Integer(0) {
             self.note(site, key, change, seen);
         }
@@ -278,7 +278,7 @@ impl World {
         let (seen, flushes) = (self.site(site).store.version(), self.site(site).store.flushes());
         let reply = self.call(site, "FLUSHALL");
         let is_one_change = self.site(site).store.flushes() > flushes;
-        self.tell(|| format!("s{site}: FLUSHALL -> {reply:?}"));
+        self.trace(|| format!("s{site}: FLUSHALL -> {reply:?}"));
         let keys: BTreeSet<String> = self.history.0.iter().map(|one| one.key.clone()).collect();
         for key in keys {
             let change = if is_one_change { Change::Flush } else { Change::Clear(None) };
@@ -317,7 +317,7 @@ impl World {
     /// Records that the latest operations of a site are in this frame.
     pub(crate) fn note_frame(&mut self, frame: &Frame) {
         let keeps_all = !self.class.power && self.class.event != Event::Diskless;
-        let is_safe = keeps_all || self.misdeed == Some(Misdeed::AcknowledgesEarly);
+        let is_safe = keeps_all || self.sabotage == Some(Sabotage::AcknowledgesEarly);
         let open = self
             .history
             .0
@@ -337,7 +337,7 @@ impl World {
                 let clocks = self.running().into_iter().map(|other| self.site(other).store.now());
                 let hidden = clocks.min().unwrap_or(0);
                 let is_member = |one: &&Operation| {
-                    !self.snapshots.contains(&one.incarnation)
+                    !self.twins.contains(&one.incarnation)
                         && members.contains_key(one.incarnation.node.as_str())
                 };
                 let longer =

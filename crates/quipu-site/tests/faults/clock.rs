@@ -76,7 +76,7 @@ impl World {
         let error = if is_wrong { WRONG[self.rng.usize(..WRONG.len())] } else { self.rng.i64(0..RIGHT) };
         let lead = if self.rng.bool() { error } else { -error };
         self.places[at].lead = lead;
-        self.tell(|| format!("the clock of s{at} is ahead by {lead}"));
+        self.trace(|| format!("the clock of s{at} is ahead by {lead}"));
     }
 
     /// Stops or kills a site, and starts it again. Without a link it could not know whether its clock is right.
@@ -99,7 +99,7 @@ impl World {
             self.set_clock(at, true);
         }
         self.start(at);
-        self.tell(|| format!("s{at} has restarted"));
+        self.trace(|| format!("s{at} has restarted"));
         self.settle_clocks(written)
     }
 

@@ -47,8 +47,8 @@ impl Directory {
     }
 
     /// Returns a copy of the directory, which nobody uses.
-    pub(crate) fn snapshot(&self) -> Self {
-        Self { incarnation: self.incarnation, ..Self::new(self.disk.snapshot()) }
+    pub(crate) fn copy(&self) -> Self {
+        Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
     }
 
     /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `mends` accepts records with a

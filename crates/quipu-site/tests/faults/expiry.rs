@@ -57,7 +57,7 @@ impl World {
         };
         let seen = self.site(site).store.version();
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site} at {now}: {command} -> {reply:?}, after {shown:?}"));
+        self.trace(|| format!("s{site} at {now}: {command} -> {reply:?}, after {shown:?}"));
         self.note(site, name, change, seen);
     }
 

@@ -88,7 +88,7 @@ impl World {
         let is_taken = |id: &&String| values.get(*id).is_some_and(|value| self.handed.taken.contains(value));
         if let Some(id) = pending.iter().find(is_taken) {
             let reply = self.call(at, &format!("XACK xs g {id}"));
-            self.tell(|| format!("s{at}: XACK {id} -> {reply:?}"));
+            self.trace(|| format!("s{at}: XACK {id} -> {reply:?}"));
         }
     }
 
@@ -126,14 +126,14 @@ impl World {
         let heir = self.site(at).hand_over(now);
         self.commit(at);
         if let Some(heir) = heir {
-            self.tell(|| format!("s{at} passes the home to {heir}"));
+            self.trace(|| format!("s{at} passes the home to {heir}"));
         }
         self.hand_wal_over(at);
         self.stop(at);
         if is_drained {
             self.handed.killed = killed;
         }
-        self.tell(|| format!("s{at} stops"));
+        self.trace(|| format!("s{at} stops"));
     }
 
     /// Executes a command of a client.
@@ -205,7 +205,7 @@ impl World {
             return self.ask(site, &format!("EVAL {RELEASE} 1 xl {client}"), None);
         }
         if is_open && self.call(site, "GET xl") == Reply::Bulk(client.to_string().into_bytes()) {
-            self.tell(|| format!("s{site}: {client} releases the lock"));
+            self.trace(|| format!("s{site}: {client} releases the lock"));
             self.call(site, "DEL xl");
         }
     }
@@ -220,7 +220,7 @@ impl World {
                 return self.end_time(site, number);
             }
             call.has_left = true;
-            self.tell(|| format!("s{site}: the client of {number} leaves"));
+            self.trace(|| format!("s{site}: the client of {number} leaves"));
             self.site(site).abandon(number);
         }
     }
@@ -265,7 +265,7 @@ impl World {
         let site = self.site(at);
         if let Ok(number) = site.ask(task, now) {
             let asked = (site.store.id(), number);
-            self.tell(|| format!("s{at} asks the home: {} ({number})", call.line));
+            self.trace(|| format!("s{at} asks the home: {} ({number})", call.line));
             self.handed.waiting.insert(asked, call);
         }
     }
@@ -279,7 +279,7 @@ impl World {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
                 let incarnation = self.site(at).store.id();
-                self.tell(|| format!("s{at} waits: {} ({number})", call.line));
+                self.trace(|| format!("s{at} waits: {} ({number})", call.line));
                 self.handed.waiting.insert((incarnation, number), call);
             }
         }
@@ -299,7 +299,7 @@ impl World {
     fn end_time(&mut self, at: usize, number: u64) {
         let incarnation = self.site(at).store.id();
         let is_late = self.site(at).end_waiting(number);
-        self.tell(|| format!("s{at}: the time of {number} is over"));
+        self.trace(|| format!("s{at}: the time of {number} is over"));
         if !is_late {
             self.site(at).abandon(number);
             if let Some(call) = self.handed.waiting.get_mut(&(incarnation, number)) {
@@ -321,7 +321,7 @@ impl World {
             }
             Outcome::Refused(_) => {}
             Outcome::Unknown => {
-                self.tell(|| format!("s{at}: the client of {number} gives up"));
+                self.trace(|| format!("s{at}: the client of {number} gives up"));
                 call.has_left = true;
                 self.handed.waiting.insert((incarnation, number), call);
             }
@@ -348,7 +348,7 @@ impl World {
     }
 
     fn finish_call(&mut self, at: usize, call: &Call, reply: &Reply) {
-        self.tell(|| format!("s{at}: {} -> {reply:?}", call.line));
+        self.trace(|| format!("s{at}: {} -> {reply:?}", call.line));
         let args: Vec<&str> = call.line.split(' ').collect();
         match (args[0], reply) {
             ("SPOP" | "GETDEL" | "LPOP", Reply::Bulk(element)) => {

@@ -12,13 +12,13 @@ mod disk;
 mod expiry;
 mod history;
 mod homes;
-mod misdeeds;
 mod network;
 mod once;
 mod restores;
+mod sabotage;
 mod shared_log;
 #[path = "../disk/simulated.rs"]
-#[expect(dead_code, reason = "the tests of folders need the rest")]
+#[expect(dead_code, reason = "the tests of directories need the rest")]
 mod simulated;
 mod splits;
 mod stock;
@@ -82,36 +82,36 @@ mod class {
         kills: "killed processes and partitions",
         power_cuts: "power cuts: lost tail, torn record",
         damage: "damaged records",
-        backups: "restored old folders",
-        twins: "copied folders that run twice",
+        backups: "restored old directories",
+        twins: "copied directories that run twice",
         absence: "long absence of a forgotten site",
         splits: "halves that forget each other",
         joins: "sites that join while others write",
         clocks: "clocks that jump, and partitions",
         wrong_clock: "a wrong clock at one of three sites",
         wrong_clock_of_two: "a wrong clock at one of two sites",
-        wrong_clock_and_shared_log: "a wrong clock and a journal",
+        wrong_clock_and_shared_log: "a wrong clock and a shared log",
         upgrades: "releases that change one site at a time",
         patches_and_kills: "patches and killed processes",
         patches_and_absence: "patches and long absence",
         patches_and_joins: "patches and sites that join",
-        expiry: "deadlines that pass while sites are apart",
+        expiry: "keys that expire while sites are apart",
         homes: "elements and locks that a home hands out",
         moves: "homes that move while clocks differ",
         stops: "clean stops and lost messages",
-        homes_and_backups: "homes and restored old folders",
+        homes_and_backups: "homes and restored old directories",
         stocks: "stocks, partitions and killed processes",
         stocks_and_power: "stocks and power cuts",
-        stocks_and_backups: "stocks and restored old folders",
-        stocks_and_twins: "stocks and copied folders that run twice",
+        stocks_and_backups: "stocks and restored old directories",
+        stocks_and_twins: "stocks and copied directories that run twice",
         stocks_and_absence: "stocks and long absence of a forgotten site",
-        shared_log: "a journal, lost answers and killed processes",
-        shared_log_and_joins: "a journal and sites that join",
-        shared_log_and_expiry: "a journal and deadlines",
-        shared_log_and_power: "a journal that loses its end",
-        shared_log_and_no_disks: "a journal and sites without disks",
-        shared_log_and_patches: "a journal and patches",
-        shared_log_and_links: "sites that change from links to a journal and back",
+        shared_log: "a shared log, lost answers and killed processes",
+        shared_log_and_joins: "a shared log and sites that join",
+        shared_log_and_expiry: "a shared log and expiry",
+        shared_log_and_power: "a shared log that loses its end",
+        shared_log_and_no_disks: "a shared log and sites without disks",
+        shared_log_and_patches: "a shared log and patches",
+        shared_log_and_links: "sites that change from links to a shared log and back",
         everything: "everything but damage",
     }
 }

@@ -8,8 +8,8 @@ use crate::world::World;
 impl World {
     pub(crate) fn send(&mut self, from: usize, to: usize, message: Vec<u8>) {
         let name = self.places[from].name.clone();
-        let message = match self.misdeed {
-            Some(misdeed) => misdeed.falsify(message, &name),
+        let message = match self.sabotage {
+            Some(sabotage) => sabotage.falsify(message, &name),
             None => Some(message),
         };
         let Some(message) = message else { return };

@@ -27,7 +27,7 @@ impl World {
         let seen = self.site(site).store.version();
         let before = self.call(site, &format!("GET {key}"));
         let reply = self.call(site, &command);
-        self.tell(|| format!("s{site}: {command} -> {reply:?}"));
+        self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         // Only a new id changes the value. Sites of an earlier release know no ids.
         let is_done = match change {
             Change::Once(..) => reply != Reply::Integer(number(&before)),

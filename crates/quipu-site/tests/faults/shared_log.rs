@@ -174,15 +174,15 @@ impl World {
         if self.places[at].only_reads
             && matches!(ask, EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_))
         {
-            self.problem.get_or_insert(format!("s{at} only reads, and changes the journal"));
+            self.problem.get_or_insert(format!("s{at} only reads, and changes the shared log"));
         }
         let is_trim = matches!(ask, EngineRequest::Trim(_));
         match &ask {
             EngineRequest::Save(SnapshotStep::End(position)) => {
-                self.tell(|| format!("s{at} has copied up to {position}"))
+                self.trace(|| format!("s{at} has copied up to {position}"))
             }
             EngineRequest::Trim(position) => {
-                self.tell(|| format!("s{at} removes what the journal has before {position}"));
+                self.trace(|| format!("s{at} removes what the shared log has before {position}"));
             }
             _ => {}
         }
@@ -194,16 +194,16 @@ impl World {
             answer = Answer::Failed;
         }
         if let Answer::Appended(position) = &answer {
-            self.tell(|| format!("s{at} has appended {position}"));
+            self.trace(|| format!("s{at} has appended {position}"));
         }
         if self.places[at].site.is_some() && self.shared_log.session(at).number == session && !is_trim {
-            self.tell_answer(at, &answer);
+            self.deliver_answer(at, &answer);
         }
         true
     }
 
-    fn tell_answer(&mut self, at: usize, answer: &Answer) {
-        let told = match answer {
+    fn deliver_answer(&mut self, at: usize, answer: &Answer) {
+        let reply = match answer {
             Answer::Began(first, last, own) => EngineReply::Began { first: *first, last: *last, own: *own },
             Answer::Appended(position) => EngineReply::Appended(*position),
             Answer::Read(messages) => EngineReply::Read(messages),
@@ -214,7 +214,7 @@ impl World {
                 EngineReply::Failed
             }
         };
-        self.step(at, Input::SharedLog(told));
+        self.step(at, Input::SharedLog(reply));
         if self.class.event == Event::Diskless {
             self.acknowledge(at);
         }
@@ -247,7 +247,7 @@ impl World {
             }
         }
         let found = self.site(at).store.version();
-        Err(format!("a new site finds {found:?} in the journal instead of {version:?}"))
+        Err(format!("a new site finds {found:?} in the shared log instead of {version:?}"))
     }
 
     /// Starts a site that only reads the shared log.
@@ -282,7 +282,7 @@ impl World {
 
     /// Takes the engine back to what it had synced last.
     pub(crate) fn strike_engine(&mut self) {
-        self.tell(|| "the engine loses its end".to_owned());
+        self.trace(|| "the engine loses its end".to_owned());
         // The snapshot is in another file.
         let mut engine = self.shared_log.on_disk.clone();
         if self.rng.bool() {
@@ -290,7 +290,7 @@ impl World {
         }
         self.shared_log.engine = engine;
         for at in self.running() {
-            self.tell_answer(at, &Answer::Failed);
+            self.deliver_answer(at, &Answer::Failed);
         }
     }
 }

@@ -8,7 +8,7 @@ impl World {
         if !self.cuts.is_empty() {
             if self.rng.u8(..3) == 0 {
                 self.cuts.clear();
-                self.tell(|| "the halves can reach each other".to_owned());
+                self.trace(|| "the halves can reach each other".to_owned());
             }
             return;
         }
@@ -16,7 +16,7 @@ impl World {
         if self.open_sites().len() < count {
             return;
         }
-        self.tell(|| "the halves forget each other".to_owned());
+        self.trace(|| "the halves forget each other".to_owned());
         for site in 0..count {
             for other in (0..count).filter(|other| other % 2 != site % 2) {
                 self.cuts.insert((site, other));

@@ -69,7 +69,7 @@ impl World {
         match self.rng.u8(..16) {
             0 | 1 => {
                 let reply = self.call(at, &format!("QUIPU.STOCK ADD {} {}", KEYS[key], 3 * count));
-                self.tell(|| format!("s{at}: adds {} to {} -> {reply:?}", 3 * count, KEYS[key]));
+                self.trace(|| format!("s{at}: adds {} to {} -> {reply:?}", 3 * count, KEYS[key]));
                 self.sync(at);
                 self.escrow.counts[key].added += 3 * count;
                 let buyers = self.escrow.waiting.values_mut().filter(|buyer| buyer.key == key);
@@ -78,7 +78,7 @@ impl World {
             2 => {
                 let to = self.rng.usize(..self.places.len());
                 let reply = self.call(at, &format!("QUIPU.STOCK GIVE {} {count} s{to}", KEYS[key]));
-                self.tell(|| format!("s{at}: gives {count} of {} to s{to} -> {reply:?}", KEYS[key]));
+                self.trace(|| format!("s{at}: gives {count} of {} to s{to} -> {reply:?}", KEYS[key]));
             }
             3 => self.leave_shop(at),
             _ => self.buy(at, key, count),
@@ -94,7 +94,7 @@ impl World {
         match result {
             Ok(reply) => self.end_purchase(at, buyer, &reply),
             Err(number) => {
-                self.tell(|| format!("s{at}: {count} of {} are wanted ({number})", KEYS[key]));
+                self.trace(|| format!("s{at}: {count} of {} are wanted ({number})", KEYS[key]));
                 self.escrow.waiting.insert((at, number), buyer);
             }
         }
@@ -106,7 +106,7 @@ impl World {
         if let Some(asked) = first {
             self.escrow.waiting.remove(&asked);
             self.site(at).abandon(asked.1);
-            self.tell(|| format!("s{at}: the buyer of {} leaves", asked.1));
+            self.trace(|| format!("s{at}: the buyer of {} leaves", asked.1));
         }
     }
 
@@ -126,7 +126,7 @@ impl World {
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let reply = replies.take().pop();
-        self.tell(|| format!("s{at}: {count} of {} -> {reply:?}", KEYS[key]));
+        self.trace(|| format!("s{at}: {count} of {} -> {reply:?}", KEYS[key]));
         match reply {
             Some(Reply::Integer(_)) => {
                 self.commit(at);

@@ -16,7 +16,7 @@ impl World {
     /// Recalls the requests of a site that stops, and waits for their results. Returns false if a home is not linked.
     pub(crate) fn drain(&mut self, at: usize) -> bool {
         self.site(at).recall_requests();
-        self.tell(|| format!("s{at} recalls its requests"));
+        self.trace(|| format!("s{at} recalls its requests"));
         self.run_until("the requests are drained", |world| {
             !world.site(at).undrained_requests().any(|is_linked| is_linked)
         });
@@ -27,7 +27,7 @@ impl World {
     /// Waits until the linked sites have the WAL of a site that stops.
     pub(crate) fn hand_wal_over(&mut self, at: usize) {
         let end = quipu_site::Wal::end(&self.places[at].directory.wal);
-        self.run_until("the linked sites have the log", |world| {
+        self.run_until("the linked sites have the WAL", |world| {
             world.site(at).peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
         });
     }

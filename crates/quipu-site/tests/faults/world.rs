@@ -13,7 +13,7 @@ use crate::classes::{Class, Clients, Event};
 use crate::disk::Directory;
 use crate::history::History;
 use crate::homes::Handed;
-use crate::misdeeds::Misdeed;
+use crate::sabotage::Sabotage;
 use crate::shared_log::SharedLog;
 use crate::stock::Escrow;
 
@@ -29,7 +29,7 @@ const IDS: u64 = 100;
 
 pub(crate) struct World {
     pub(crate) class: Class,
-    pub(crate) misdeed: Option<Misdeed>,
+    pub(crate) sabotage: Option<Sabotage>,
     pub(crate) rng: fastrand::Rng,
     /// Milliseconds since the beginning.
     pub(crate) now: u64,
@@ -47,7 +47,7 @@ pub(crate) struct World {
     /// Directions that lose everything, by sender and receiver.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// The incarnations of copied directories that ran under the name of the original. They are no members.
-    pub(crate) snapshots: BTreeSet<ReplicaId>,
+    pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that must begin anew, as a message has told its operator.
     hopeless: Option<usize>,
     /// True once a site has merged two snapshots.
@@ -55,7 +55,7 @@ pub(crate) struct World {
     /// The first wrong step that the final content does not show.
     pub(crate) problem: Option<String>,
     /// The events so far, if they are recorded.
-    pub(crate) story: Option<Vec<String>>,
+    pub(crate) events: Option<Vec<String>>,
 }
 
 /// A machine with a disk, on which a site may run.
@@ -78,10 +78,10 @@ pub(crate) struct Place {
 }
 
 impl World {
-    pub(crate) fn new(class: Class, seed: u64, misdeed: Option<Misdeed>) -> Self {
+    pub(crate) fn new(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Self {
         let mut world = Self {
             class,
-            misdeed: None,
+            sabotage: None,
             rng: fastrand::Rng::with_seed(seed),
             now: Self::beginning(class.event),
             places: Vec::new(),
@@ -93,11 +93,11 @@ impl World {
             network: Vec::new(),
             links: BTreeSet::new(),
             cuts: BTreeSet::new(),
-            snapshots: BTreeSet::new(),
+            twins: BTreeSet::new(),
             hopeless: None,
             has_merged: false,
             problem: None,
-            story: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
+            events: crate::setting("QUIPU_SEED").map(|_| Vec::new()),
         };
         world.add_place(Directory::default());
         world.start(0);
@@ -105,7 +105,7 @@ impl World {
         for at in 1..class.sites {
             // The first sites begin with the same content.
             let directory =
-                if class.shared_log { Directory::default() } else { world.places[0].directory.snapshot() };
+                if class.shared_log { Directory::default() } else { world.places[0].directory.copy() };
             world.add_place(directory);
             world.start(at);
             world.sync(at);
@@ -121,13 +121,13 @@ impl World {
         if class.clients == Clients::Homes {
             world.begin_homes();
         }
-        (world.class, world.misdeed) = (class, misdeed);
+        (world.class, world.sabotage) = (class, sabotage);
         world
     }
 
-    pub(crate) fn tell(&mut self, text: impl FnOnce() -> String) {
-        if let Some(story) = &mut self.story {
-            story.push(format!("{} {}", self.now, text()));
+    pub(crate) fn trace(&mut self, text: impl FnOnce() -> String) {
+        if let Some(events) = &mut self.events {
+            events.push(format!("{} {}", self.now, text()));
         }
     }
 
@@ -174,8 +174,10 @@ impl World {
     /// Starts a site. A damaged directory is replaced with an empty one, as the server's message says.
     pub(crate) fn start(&mut self, at: usize) {
         let (incarnation, wall) = (self.rng.u64(1..), self.clocks(at).wall);
-        let mode =
-            (self.misdeed == Some(Misdeed::ReusesIncarnation), self.misdeed == Some(Misdeed::MendsChecksums));
+        let mode = (
+            self.sabotage == Some(Sabotage::ReusesIncarnation),
+            self.sabotage == Some(Sabotage::MendsChecksums),
+        );
         let place = &mut self.places[at];
         let mut opened = place.directory.open(&place.name, incarnation, mode);
         if opened.is_err() {
@@ -183,7 +185,7 @@ impl World {
             let place = &mut self.places[at];
             opened = place.directory.open(&place.name, incarnation, mode);
         }
-        let mut opened = opened.expect("an empty folder is not damaged");
+        let mut opened = opened.expect("an empty directory is not damaged");
         opened.store.set_time(wall);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
             opened.store.limit_recent(RECENT);
@@ -207,7 +209,7 @@ impl World {
         if self.places[at].directory.is_behind() {
             site.note_behind();
         }
-        self.tell(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
+        self.trace(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
         self.places[at].site = Some(site);
         self.set_time(at);
         self.commit(at);
@@ -313,7 +315,7 @@ impl World {
             self.carry_out(at, effect);
         }
         if was_loading && !self.site(at).is_loading() {
-            self.tell(|| format!("s{at} is open"));
+            self.trace(|| format!("s{at} is open"));
             if let Err(problem) = self.check_content(at) {
                 self.problem.get_or_insert(problem);
             }
@@ -333,7 +335,7 @@ impl World {
                 }
             }
             Effect::Unlink(name, reason) => {
-                self.tell(|| format!("s{at} ends its link to {name}: {}", reason.text));
+                self.trace(|| format!("s{at} ends its link to {name}: {}", reason.text));
                 let others: Vec<usize> =
                     (0..self.places.len()).filter(|other| self.is_named(*other, name)).collect();
                 if reason.text.contains("each lack changes") {
@@ -361,9 +363,9 @@ impl World {
             Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");
                 if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {
-                    self.problem.get_or_insert(format!("s{at} merges snapshots although no log was lost"));
+                    self.problem.get_or_insert(format!("s{at} merges snapshots although no WAL was lost"));
                 }
-                self.tell(|| format!("s{at} tells of {name}: {state}"));
+                self.trace(|| format!("s{at} tells of {name}: {state}"));
             }
             Effect::Confirmed | Effect::Publish { .. } | Effect::Subscribers(..) => {}
         }
@@ -412,9 +414,9 @@ impl World {
         if !self.site(at).is_behind() {
             self.places[at].directory.note_caught_up();
         }
-        if self.misdeed == Some(Misdeed::DropsWal) {
+        if self.sabotage == Some(Sabotage::DropsWal) {
             let directory = &mut self.places[at].directory;
-            let covered = directory.copied();
+            let covered = directory.last_snapshot();
             directory.drop_wal_before(covered);
         }
         if self.site(at).is_snapshotting() {
@@ -470,7 +472,7 @@ impl World {
             let links: Vec<_> =
                 site.peers().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| name).collect();
             Some(format!(
-                "\ns{at} ({}) loads: {loads}, log from {begin}, linked to {links:?}, has {:?}",
+                "\ns{at} ({}) loads: {loads}, WAL from {begin}, linked to {links:?}, has {:?}",
                 site.store.id(),
                 site.store.version()
             ))

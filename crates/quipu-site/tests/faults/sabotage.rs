@@ -10,7 +10,7 @@ use crate::classes::{CLASSES, run};
 
 /// A promise that the world breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Misdeed {
+pub(crate) enum Sabotage {
     /// A start writes under the same incarnation as the previous one.
     ReusesIncarnation,
     /// A write is acknowledged before it is durable.
@@ -29,21 +29,21 @@ pub(crate) enum Misdeed {
     StripsSeen,
 }
 
-/// Each misdeed with the class of faults in which it matters, and the number of seeds within which a loss must appear.
-const MISDEEDS: [(Misdeed, &str, u64); 8] = [
-    (Misdeed::ReusesIncarnation, "power cuts: lost tail, torn record", 300),
-    (Misdeed::AcknowledgesEarly, "power cuts: lost tail, torn record", 300),
-    (Misdeed::MendsChecksums, "damaged records", 300),
-    (Misdeed::DropsWal, "partitions", 300),
-    (Misdeed::HidesArrivals, "lost, repeated and reordered messages", 300),
-    (Misdeed::DropsPassedOn, "restored old folders", 300),
-    (Misdeed::HidesStarts, "power cuts: lost tail, torn record", 1000),
-    (Misdeed::StripsSeen, "partitions", 300),
+/// Each sabotage with the class of faults in which it matters, and the number of seeds within which a loss must appear.
+const SABOTAGES: [(Sabotage, &str, u64); 8] = [
+    (Sabotage::ReusesIncarnation, "power cuts: lost tail, torn record", 300),
+    (Sabotage::AcknowledgesEarly, "power cuts: lost tail, torn record", 300),
+    (Sabotage::MendsChecksums, "damaged records", 300),
+    (Sabotage::DropsWal, "partitions", 300),
+    (Sabotage::HidesArrivals, "lost, repeated and reordered messages", 300),
+    (Sabotage::DropsPassedOn, "restored old directories", 300),
+    (Sabotage::HidesStarts, "power cuts: lost tail, torn record", 1000),
+    (Sabotage::StripsSeen, "partitions", 300),
 ];
 
 type Header = (u8, ReplicaId, u64, u64, u64, u64, Vec<(ReplicaId, u64)>);
 
-impl Misdeed {
+impl Sabotage {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
     pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
@@ -73,16 +73,16 @@ impl Misdeed {
 #[test]
 fn if_the_world_breaks_a_promise_the_search_finds_a_loss() {
     let mut harmless = Vec::new();
-    for (misdeed, name, seeds) in MISDEEDS {
+    for (sabotage, name, seeds) in SABOTAGES {
         let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
         // A store may also panic.
         let finds = |seed: &u64| {
-            std::panic::catch_unwind(|| run(class, *seed, Some(misdeed)))
+            std::panic::catch_unwind(|| run(class, *seed, Some(sabotage)))
                 .map_or(true, |result| result.is_err())
         };
         match (1..=seeds).find(finds) {
-            Some(seed) => println!("{misdeed:?}: seed {seed} of {name}"),
-            None => harmless.push(misdeed),
+            Some(seed) => println!("{sabotage:?}: seed {seed} of {name}"),
+            None => harmless.push(sabotage),
         }
     }
     assert!(harmless.is_empty(), "no loss in spite of {harmless:?}");
