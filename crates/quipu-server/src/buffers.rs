@@ -12,7 +12,7 @@ use tokio::task::yield_now;
 
 use crate::config::size;
 use crate::footprint::available_memory;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::{Client, Server};
 
 /// The default limit of one reply, in bytes. With `maxmemory`, it is twice that setting, within these bounds.
@@ -327,14 +327,14 @@ impl Server {
             self.stats.output_limit_disconnections += 1;
             self.report_disconnect(client, OUTPUT_LIMIT);
         } else {
-            self.reports.tell(Level::Verbose, format!("client {} disconnected", client.id));
+            self.logger.log(Level::Verbose, format!("client {} disconnected", client.id));
         }
     }
 
     fn report_disconnect(&self, client: &Client, reason: &str) {
         let Client { id, address, command, .. } = client;
         let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", command.get());
-        self.reports.tell(Level::Warning, text);
+        self.logger.log(Level::Warning, text);
     }
 }
 

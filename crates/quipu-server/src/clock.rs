@@ -9,8 +9,8 @@ use quipu_crdt::NodeName;
 use quipu_site::Now;
 
 use crate::commands::Known;
+use crate::logging::Level;
 use crate::metrics::{escaped, head};
-use crate::reports::Level;
 use crate::server::Server;
 
 /// The host's wall clock, in milliseconds since 1970. It can be wrong: the site's time is that of its store.
@@ -66,7 +66,7 @@ impl Server {
     pub(crate) fn report_clock(&mut self) {
         for state in self.site.take_clock_events() {
             let Some(error) = state.error else {
-                self.reports.tell(Level::Notice, "the clock of this host is used again");
+                self.logger.log(Level::Notice, "the clock of this host is used again");
                 continue;
             };
             let (seconds, side) =
@@ -75,7 +75,7 @@ impl Server {
                 "the clock of this host is wrong ({seconds} s {side}): until it is corrected, the site keeps the time of its \
                  cluster and does not become the home"
             );
-            self.reports.tell(Level::Warning, text);
+            self.logger.log(Level::Warning, text);
         }
     }
 

@@ -9,8 +9,8 @@ use std::str::FromStr;
 use quipu_store::Policy;
 
 use crate::http::Http;
+use crate::logging::Level;
 use crate::ranges::Holding;
-use crate::reports::Level;
 use crate::shared_log::SharedLog;
 use crate::tls::Tls;
 

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::clock;
 use crate::footprint::used_memory;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 use crate::shard::Handle;
 
@@ -109,7 +109,7 @@ impl Server {
         let now = clock::steady();
         if is_full && self.eviction.told.is_none_or(|told| told + MINUTE < now) {
             self.eviction.told = Some(now);
-            self.reports.tell(Level::Warning, "memory is full: commands that need more memory are refused");
+            self.logger.log(Level::Warning, "memory is full: commands that need more memory are refused");
         }
     }
 

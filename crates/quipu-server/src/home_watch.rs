@@ -12,7 +12,7 @@ use crate::acl::Occasion;
 use crate::clock::steady;
 use crate::commands::Known;
 use crate::files::Directory;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -83,10 +83,10 @@ impl Server {
         if is_due && problems != watch.logged {
             let before = std::mem::replace(&mut watch.logged, problems.clone());
             for problem in problems.iter().filter(|problem| !before.contains(problem)) {
-                self.reports.tell(Level::Warning, problem);
+                self.logger.log(Level::Warning, problem);
             }
             if problems.is_empty() {
-                self.reports.tell(Level::Notice, "all homes are available");
+                self.logger.log(Level::Notice, "all homes are available");
             }
         }
     }

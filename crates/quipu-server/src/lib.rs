@@ -98,6 +98,7 @@ mod limits;
 mod link;
 mod listen;
 mod log;
+mod logging;
 mod metrics;
 mod monitor;
 pub mod moving;
@@ -106,7 +107,6 @@ mod pause;
 mod queues;
 mod ranges;
 mod recovery;
-mod reports;
 mod resp;
 mod script;
 mod server;
@@ -142,12 +142,12 @@ use tokio::time::MissedTickBehavior;
 
 pub use config::{Config, Earlier, Former, Fsync, SettingsFile, WriteSettings, size};
 pub use http::{Http, serve_router};
+pub use logging::Level;
+use logging::Logger;
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Policy};
 pub use ranges::{Holding, Range, numbers, slot};
 pub use recovery::repair;
-pub use reports::Level;
-use reports::Reports;
 use server::Server;
 use shard::Handle;
 pub use shared_log::SharedLog;
@@ -363,9 +363,9 @@ async fn run(
     let held = start::held(&config);
     let (mut server, mut begun) = (None, Vec::new());
     for range in held {
-        let reports = Reports::new(Rc::clone(&tell), config.level);
-        let reports = if config.ranges.is_some() { reports.of_range(range) } else { reports };
-        let opened = start::open(&config, port, range, reports)?;
+        let logger = Logger::new(Rc::clone(&tell), config.level);
+        let logger = if config.ranges.is_some() { logger.of_range(range) } else { logger };
+        let opened = start::open(&config, port, range, logger)?;
         notes.extend(opened.notes);
         let server = match &mut server {
             None => server.insert(Server::new(config.clone(), port, opened.shard)),

@@ -7,7 +7,7 @@ use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepid
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::{Client, Server};
 
 /// Files that the server needs beside the connections of clients: the log, snapshots, and links to other sites.
@@ -67,7 +67,7 @@ impl Server {
         let text = format!(
             "client {id} is disconnected: `{command}` panicked and may be incomplete; please report this bug"
         );
-        self.reports.tell(Level::Warning, text);
+        self.logger.log(Level::Warning, text);
     }
 }
 

@@ -112,7 +112,7 @@ pub(crate) async fn accept(
     };
     if server.borrow().config.tls.cluster == Need::Yes && !way.has_certificate() {
         let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
-        server.borrow_mut().reports.state(&theirs.site, problem);
+        server.borrow_mut().logger.link_state(&theirs.site, problem);
         return Err(io::ErrorKind::PermissionDenied.into());
     }
     let binding = way.binding();
@@ -177,7 +177,7 @@ async fn greet(
     }
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
-    server.borrow_mut().reports.forget(SharedLog::shown(address));
+    server.borrow_mut().logger.forget(SharedLog::shown(address));
     run(&server, reader, writer, way, &theirs).await;
     Ok(())
 }
@@ -249,16 +249,16 @@ async fn run(
     {
         let mut server = server.borrow_mut();
         if begin.elapsed() > SILENCE
-            || [IN_SYNC, CLOCKS_DIFFER].iter().any(|state| server.reports.is(name.as_str(), state))
+            || [IN_SYNC, CLOCKS_DIFFER].iter().any(|state| server.logger.is(name.as_str(), state))
         {
-            server.reports.forget(name.as_str());
+            server.logger.forget(name.as_str());
         }
         // If the other site has only stopped, the next attempt to connect finds the reason.
         if !matches!(
             error.kind(),
             io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
         ) {
-            server.reports.state(name.as_str(), &error.to_string());
+            server.logger.link_state(name.as_str(), &error.to_string());
         }
     }
     if error.kind() == io::ErrorKind::InvalidInput {
@@ -300,7 +300,7 @@ pub(crate) async fn dial_all(server: Rc<Handle>, mut addresses: mpsc::UnboundedR
             if let Err(error) = dial(Rc::clone(&server), &address).await
                 && !server.borrow().awaits_link(&address, &error)
             {
-                server.borrow_mut().reports.state(SharedLog::shown(&address), &error.to_string());
+                server.borrow_mut().logger.link_state(SharedLog::shown(&address), &error.to_string());
             }
         });
     }

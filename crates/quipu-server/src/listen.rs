@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::acl::DEFAULT;
 use crate::buffers::Buffers;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Client;
 use crate::shard::Handle;
 use crate::{Config, StartError, TICK, client};
@@ -117,7 +117,7 @@ pub(crate) fn admit(
         ..Client::default()
     };
     let client = Rc::new(client);
-    server.reports.tell(Level::Verbose, format!("client {id} connected from {address}"));
+    server.logger.log(Level::Verbose, format!("client {id} connected from {address}"));
     server.clients.insert(id, Rc::clone(&client));
     Ok(client)
 }

@@ -11,8 +11,8 @@ use quipu_store::{Caller, Command, Gauges, Output, Script, Store};
 
 use crate::acl::Occasion;
 use crate::commands::Known;
+use crate::logging::Level;
 use crate::ranges::IN_SCRIPT;
-use crate::reports::Level;
 use crate::server::Server;
 use crate::session::{After, Session};
 use crate::{clock, monitor};
@@ -114,11 +114,11 @@ impl Server {
         for (level, text) in log.messages {
             let levels = [Level::Debug, Level::Verbose, Level::Notice];
             let level = levels.get(usize::from(level)).copied().unwrap_or(Level::Warning);
-            self.reports.tell(level, format!("script: {text}"));
+            self.logger.log(level, format!("script: {text}"));
         }
         if log.dropped > 0 {
-            self.reports
-                .tell(Level::Notice, format!("scripts log too much: {} messages were dropped", log.dropped));
+            self.logger
+                .log(Level::Notice, format!("scripts log too much: {} messages were dropped", log.dropped));
         }
     }
 

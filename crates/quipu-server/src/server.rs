@@ -22,10 +22,10 @@ use crate::housekeeping::Chore;
 use crate::latency::Latency;
 use crate::link::Congestion;
 use crate::log::FileLog;
+use crate::logging::Level;
 use crate::moving::{Following, Migration};
 use crate::pause::Pause;
 use crate::ranges::Ranges;
-use crate::reports::Level;
 use crate::script::Running;
 use crate::shard::Shard;
 use crate::stats::Stats;
@@ -315,7 +315,7 @@ impl Server {
                     link.subscribers.learn(numbers);
                 }
             }
-            Effect::LinkState(name, state) => self.reports.state(name.as_str(), &state),
+            Effect::Tell(name, state) => self.logger.link_state(name.as_str(), &state),
         }
     }
 
@@ -394,9 +394,9 @@ impl Server {
         let disk = self.log.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
         for warning in disk.take_warnings() {
-            self.reports.tell(Level::Warning, warning);
+            self.logger.log(Level::Warning, warning);
         }
-        self.reports.log(problem.as_deref());
+        self.logger.wal_problem(problem.as_deref());
         // Keys that have just expired are reported before they are removed.
         let is_connected = Rc::strong_count(&self.connections) > 1;
         self.site.expect_link(is_connected);

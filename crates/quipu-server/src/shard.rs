@@ -19,10 +19,10 @@ use crate::eviction::Eviction;
 use crate::home_watch::HomeWatch;
 use crate::link::{EndedLink, Link};
 use crate::log::FileLog;
+use crate::logging::Logger;
 use crate::moving::Saves;
 use crate::outgoing::Held;
 use crate::queues::Queues;
-use crate::reports::Reports;
 use crate::server::{Client, Server};
 use crate::shared_log::Session;
 
@@ -52,7 +52,7 @@ pub(crate) struct Shard {
     /// The buffer for effects of the site's machine.
     pub(crate) effects: Vec<Effect>,
     /// Problems of links, for the operator.
-    pub(crate) reports: Reports,
+    pub(crate) logger: Logger,
     pub(crate) home_watch: HomeWatch,
     pub(crate) eviction: Eviction,
     /// All keys that expired up to this time were reported.
@@ -87,7 +87,7 @@ impl Shard {
         lock: File,
         site: Site,
         log: FileLog,
-        reports: Reports,
+        logger: Logger,
         dials: UnboundedSender<String>,
     ) -> Self {
         let ((news, _), (confirmed, _)) = (watch::channel(0), watch::channel(0));
@@ -107,7 +107,7 @@ impl Shard {
             session: Weak::new(),
             readers: Rc::default(),
             effects: Vec::new(),
-            reports,
+            logger,
             home_watch: HomeWatch::default(),
             eviction: Eviction::default(),
             expired: 0,

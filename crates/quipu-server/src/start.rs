@@ -12,8 +12,8 @@ use tokio::task::LocalSet;
 use crate::commands::set_all;
 use crate::config::{Config, Former};
 use crate::files::Directory;
+use crate::logging::Logger;
 use crate::recovery::{Recovered, recover, save_name};
-use crate::reports::Reports;
 use crate::server::Server;
 use crate::shard::{Handle, Shard};
 use crate::tasks::spawn;
@@ -39,7 +39,7 @@ pub(crate) fn held(config: &Config) -> Vec<u16> {
 }
 
 /// Reads a range, or all keys, from its directory.
-pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> Result<Opened, StartError> {
+pub(crate) fn open(config: &Config, port: u16, range: u16, logger: Logger) -> Result<Opened, StartError> {
     let directory = config.directory(range);
     let Recovered { directory: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
         recover(config, &directory, fastrand::u64(..))?;
@@ -81,7 +81,7 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, reports: Reports) -> 
     }
     machine.set_time(clock::now());
     let (dials, addresses) = unbounded_channel();
-    let shard = Shard::new(range, directory, lock, machine, log, reports, dials);
+    let shard = Shard::new(range, directory, lock, machine, log, logger, dials);
     Ok(Opened { shard, addresses, is_renamed: renamed.is_some(), has_open_metrics, notes })
 }
 

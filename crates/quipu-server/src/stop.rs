@@ -17,9 +17,9 @@ use tokio::time::{sleep, timeout};
 use crate::buffers::Buffer;
 use crate::commands::Known;
 use crate::files::Directory;
+use crate::logging::Level;
 use crate::outgoing::Outgoing;
 use crate::ranges::Ranges;
-use crate::reports::Level;
 use crate::server::Server;
 use crate::session::Session;
 use crate::shard::Handle;
@@ -120,8 +120,8 @@ async fn hand_over(server: &Handle) {
         let server = server.borrow();
         let names = behind(&server).join(", ");
         server
-            .reports
-            .tell(Level::Warning, format!("the latest changes of this site have not reached {names}"));
+            .logger
+            .log(Level::Warning, format!("the latest changes of this site have not reached {names}"));
     }
     server.borrow_mut().commit();
 }
@@ -184,13 +184,13 @@ async fn wind_down(shard: Rc<Handle>, has_replacement: bool) {
         let problem = format!(
             "the home has not answered {count} requests: the next start puts back the elements of pops, but other replies are lost"
         );
-        server.reports.tell(Level::Warning, problem);
+        server.logger.log(Level::Warning, problem);
     }
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
     while has_replacement && !give_stocks_away(&shard).await {
         if begin.elapsed() >= LEAVING {
-            shard.borrow().reports.tell(Level::Warning, STOCKS_STAY);
+            shard.borrow().logger.log(Level::Warning, STOCKS_STAY);
             break;
         }
         sleep(QUIET).await;
@@ -215,7 +215,7 @@ async fn close_clients(server: &Handle) {
     if !until(server, FLUSH_TIMEOUT, &mut is_over).await {
         let server = server.borrow();
         let count = server.clients.range(..=last).count();
-        server.reports.tell(Level::Warning, format!("{count} clients have not read their last replies"));
+        server.logger.log(Level::Warning, format!("{count} clients have not read their last replies"));
     }
 }
 
@@ -249,9 +249,7 @@ impl Server {
             Err(error) if error.kind() == ErrorKind::NotFound => return,
             Err(error) => error.to_string(),
         };
-        shard
-            .reports
-            .tell(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
+        shard.logger.log(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
     }
 
     /// Saves the requests that have no result, or removes the file if there are none.
@@ -265,7 +263,7 @@ impl Server {
             },
         );
         if let Err(error) = saved {
-            self.reports.tell(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
+            self.logger.log(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
         }
     }
 }
@@ -293,7 +291,7 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
             shards.iter().map(|range| spawn(wind_down(server.of(*range), has_replacement))).collect();
         for task in tasks {
             if let Err(error) = task.await {
-                server.borrow().reports.tell(Level::Warning, format!("the stop is incomplete: {error}"));
+                server.borrow().logger.log(Level::Warning, format!("the stop is incomplete: {error}"));
             }
         }
         close_clients(server).await;

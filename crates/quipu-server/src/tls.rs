@@ -25,7 +25,7 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 use crate::shard::Handle;
 
@@ -284,8 +284,8 @@ impl Server {
         match self.config.tls.load() {
             Ok(keys) => self.keys = keys,
             Err(problem) => {
-                self.reports
-                    .tell(Level::Warning, format!("TLS: {problem}; the previous certificate stays in use"));
+                self.logger
+                    .log(Level::Warning, format!("TLS: {problem}; the previous certificate stays in use"));
                 return Err("Unable to update TLS configuration. Check server logs.");
             }
         }
@@ -303,7 +303,7 @@ pub(crate) async fn watch_files(server: Rc<Handle>) {
             seen = times;
             // The operator knows the reason. The next file may complete the change.
             if server.borrow_mut().reload_tls().is_ok() {
-                server.borrow().reports.tell(Level::Notice, "TLS: the certificates were reloaded");
+                server.borrow().logger.log(Level::Notice, "TLS: the certificates were reloaded");
             }
         }
     }

@@ -6,7 +6,7 @@ use quipu_store::Output;
 
 use super::{Known, count, integer, texts};
 use crate::acl::{CATEGORIES, DEFAULT, Denial, User, category, table};
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::resp::{Writer, hex};
 use crate::server::Server;
 use crate::session::{After, Session};
@@ -226,7 +226,7 @@ pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
             session.out.status("OK");
         }
         Err(error) => {
-            server.reports.tell(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
+            server.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
             session.out.error("ERR There was an error trying to save the ACLs. Please check the server logs for more information");
         }
     }

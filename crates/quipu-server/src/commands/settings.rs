@@ -6,9 +6,9 @@ use quipu_store::{DATABASES, parse_integer};
 
 use crate::config::size;
 use crate::limits::reserve_files;
+use crate::logging::Level;
 use crate::moving::NAME;
 use crate::ranges::{listed, numbers};
-use crate::reports::Level;
 use crate::resp::ARGUMENT;
 use crate::server::Server;
 
@@ -110,10 +110,10 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "loglevel",
-        |server| server.reports.level.to_string(),
+        |server| server.logger.level.to_string(),
         |server, value| {
             let level = value.parse();
-            server.reports.level = level
+            server.logger.level = level
                 .map_err(|_| "argument must be one of the following: debug, verbose, notice, warning")?;
             Ok(())
         },
@@ -199,7 +199,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
                 size(value).filter(|bytes| *bytes >= 1 << 20).ok_or("argument must be at least 1mb")?;
             server.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
             if bytes > ARGUMENT as u64 {
-                server.reports.tell(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
+                server.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
             }
             Ok(())
         },
@@ -364,7 +364,7 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
         }
         // Only `REPLICAOF` reads the login.
         if value != *default && !name.starts_with("master") && server.is_first() {
-            server.reports.tell(Level::Notice, format!("the setting `{name}` has no effect on this server"));
+            server.logger.log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
         }
         server.tuning.insert((*name).to_owned(), value.to_owned());
     }

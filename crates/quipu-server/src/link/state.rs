@@ -14,7 +14,7 @@ use super::queues::Queues;
 use super::signal::{SIGNALS, Signal};
 use super::window::Window;
 use crate::clock::steady;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 use crate::shard::Handle;
 use crate::subscribers::Subscribers;
@@ -193,7 +193,7 @@ impl Server {
         for (name, link) in &mut shard.links {
             let is_stalled = link.window.stalled_for(now) >= STALL_TIMEOUT;
             if is_stalled && !link.is_stalled {
-                shard.reports.tell(Level::Warning, format!("link to {name}: {STALLED}"));
+                shard.logger.log(Level::Warning, format!("link to {name}: {STALLED}"));
             }
             link.is_stalled = is_stalled;
             if link.queues.small_memory() > MAX_SMALL {
@@ -257,8 +257,8 @@ pub(crate) async fn close_all(server: &Handle) {
         let count = link.queues.undelivered().filter(is_published).count();
         if count > 0 {
             server
-                .reports
-                .tell(Level::Warning, format!("the stop drops up to {count} published messages for {name}"));
+                .logger
+                .log(Level::Warning, format!("the stop drops up to {count} published messages for {name}"));
         }
     }
 }

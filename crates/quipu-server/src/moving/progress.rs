@@ -15,7 +15,7 @@ use super::follow::{Follower, Target};
 use super::source::Source;
 use super::summary::Summary;
 use crate::clock::steady;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 
 /// Time between two looks at the progress while a client waits for its end.
@@ -135,7 +135,7 @@ impl Server {
     fn remove_marker(&self) {
         match fs::remove_file(self.directory.join(MARKER)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                self.reports.tell(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
+                self.logger.log(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
             }
             _ => {}
         }
@@ -148,7 +148,7 @@ impl Server {
         if !std::mem::replace(&mut self.migration.has_started, true)
             && let Some(warning) = self.interrupted_migration().filter(|_| self.following.is_none())
         {
-            self.reports.tell(Level::Warning, warning);
+            self.logger.log(Level::Warning, warning);
         }
         let Some(mut following) = self.following.take() else { return };
         let (source, progress) = (following.source.to_string(), Arc::clone(&following.progress));
@@ -158,19 +158,19 @@ impl Server {
         }
         let (stage, problem) = (progress.stage(), progress.problem());
         if !problem.is_empty() {
-            self.shard.reports.state(&source, &problem);
+            self.shard.logger.link_state(&source, &problem);
         } else if stage == Stage::Follows {
-            self.shard.reports.state(&source, IN_SYNC);
+            self.shard.logger.link_state(&source, IN_SYNC);
         }
         for (reason, left_out) in &lock(&progress.summary).left_out {
             if !following.reported.contains(reason) {
                 following.reported.push(reason.clone());
-                self.reports
-                    .tell(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
+                self.logger
+                    .log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
             }
         }
         if stage == Stage::Ended && progress.stops.load(Relaxed) {
-            self.shard.reports.forget(&source);
+            self.shard.logger.forget(&source);
             self.remove_marker();
             self.migration.last = Some(following);
             self.news.send_modify(|times| *times += 1);

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::clock::instant;
 use crate::link::wait_for_script;
-use crate::reports::Level;
+use crate::logging::Level;
 use crate::server::Server;
 use crate::shard::Handle;
 use crate::shared_log::SharedLog;
@@ -104,7 +104,7 @@ pub(crate) async fn follow_wishes(server: Rc<Handle>) {
             Some(Step::Take(range)) => {
                 if let Err(error) = take(&server, range).await {
                     let mut server = server.borrow_mut();
-                    server.reports.tell(Level::Warning, format!("cannot take range {range}: {error}"));
+                    server.logger.log(Level::Warning, format!("cannot take range {range}: {error}"));
                     if let Some(ranges) = &mut server.ranges {
                         ranges.wanted.remove(&range);
                     }
@@ -128,7 +128,7 @@ async fn merge_all(server: Rc<Handle>) {
 async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
     let opened = {
         let mut server = server.borrow_mut();
-        let mut opened = start::open(&server.config, server.port, range, server.reports.of_range(range))?;
+        let mut opened = start::open(&server.config, server.port, range, server.logger.of_range(range))?;
         let (policy, samples) = server.site.store.policy();
         opened.shard.site.store.set_policy(policy, samples);
         server.save_held(&[server.held(), vec![range]].concat())?;
@@ -147,7 +147,7 @@ async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
     }
     wait_for_script(server).await;
     server.borrow_mut().share_with(range);
-    shard.borrow().reports.tell(Level::Notice, "this server has it now");
+    shard.borrow().logger.log(Level::Notice, "this server has it now");
     Ok(())
 }
 
@@ -189,7 +189,7 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     shared_log::leave(shard).await;
     let (disk, directory) = {
         let shard = shard.borrow();
-        shard.reports.tell(Level::Notice, "this server has released it");
+        shard.logger.log(Level::Notice, "this server has released it");
         (shard.log.disk().clone(), shard.directory.clone())
     };
     disk.finish().await;
@@ -204,11 +204,11 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     server.tell_all_stale();
     if let Err(error) = server.save_held(&server.held()) {
         return server
-            .reports
-            .tell(Level::Warning, format!("the next start holds range {range} again: {error}"));
+            .logger
+            .log(Level::Warning, format!("the next start holds range {range} again: {error}"));
     }
     // If the range returns, it comes from the others.
     if let Err(error) = std::fs::remove_dir_all(&directory) {
-        server.reports.tell(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
+        server.logger.log(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
     }
 }

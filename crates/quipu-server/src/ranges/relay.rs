@@ -131,7 +131,7 @@ async fn relay(server: Rc<Handle>, route: Rc<Route>) {
             if feed.is_idle() {
                 continue;
             }
-            server.borrow_mut().reports.state(&place, &error.to_string());
+            server.borrow_mut().logger.link_state(&place, &error.to_string());
         } else if steady() >= known + REMEMBERED {
             break;
         }
@@ -139,7 +139,7 @@ async fn relay(server: Rc<Handle>, route: Rc<Route>) {
         sleep(RETRY).await;
     }
     let mut server = server.borrow_mut();
-    server.reports.forget(&place);
+    server.logger.forget(&place);
     if let Some(ranges) = &mut server.ranges {
         ranges.relay.routes.retain(|other| !Rc::ptr_eq(other, &route));
     }
@@ -195,7 +195,7 @@ async fn read_all(
         if reply.starts_with('-') && matches!(Message::decode(&message), Some(Message::Published { .. })) {
             let mut server = server.borrow_mut();
             route.feed.note_dropped(&message, &server.channels);
-            server.reports.state(place, &reply[1..]);
+            server.logger.link_state(place, &reply[1..]);
         }
         if was_full && !route.feed.holds_publishers() {
             server.borrow_mut().update_congestion();

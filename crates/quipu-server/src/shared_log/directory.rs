@@ -46,7 +46,7 @@ fn hear(server: &Handle, notice: &[u8]) {
         let problem = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"
         );
-        server.reports.state("other ranges", &problem);
+        server.logger.link_state("other ranges", &problem);
     }
 }
 

@@ -171,7 +171,7 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<R
             Some(session)
         }
         Err(error) => {
-            server.borrow_mut().reports.state(PLACE, &error.to_string());
+            server.borrow_mut().logger.link_state(PLACE, &error.to_string());
             stall_readers(server, true);
             tell(server, EngineReply::Failed).await;
             None
@@ -240,7 +240,7 @@ impl Server {
     pub(crate) fn shared_log_problem(&self) -> Option<String> {
         self.config.log.as_ref()?;
         let shard = self.shards().find(|shard| !shard.follows_shared_log())?;
-        let reason = shard.reports.latest(PLACE).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
+        let reason = shard.logger.latest(PLACE).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
         Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
     }
 
@@ -320,7 +320,7 @@ impl Session {
                 Kind::Refused | Kind::Other => true,
             };
             if is_news {
-                server.borrow_mut().reports.state(PLACE, &error.to_string());
+                server.borrow_mut().logger.link_state(PLACE, &error.to_string());
             }
             tell(server, EngineReply::Failed).await;
         }

@@ -45,8 +45,8 @@ impl fmt::Display for Level {
 }
 
 /// Reports each state once, although every attempt to link finds the same problem again.
-pub(crate) struct Reports {
-    tell: Rc<dyn Fn(Level, String)>,
+pub(crate) struct Logger {
+    sink: Rc<dyn Fn(Level, String)>,
     /// The least level of a message.
     pub(crate) level: Level,
     /// The beginning of each message, if there are several ranges.
@@ -57,29 +57,29 @@ pub(crate) struct Reports {
     has_problem: bool,
 }
 
-impl Reports {
-    pub(crate) fn new(tell: Rc<dyn Fn(Level, String)>, level: Level) -> Self {
-        Self { tell, level, name: String::new(), latest: BTreeMap::new(), has_problem: false }
+impl Logger {
+    pub(crate) fn new(sink: Rc<dyn Fn(Level, String)>, level: Level) -> Self {
+        Self { sink, level, name: String::new(), latest: BTreeMap::new(), has_problem: false }
     }
 
     /// Returns the reports about a range.
     pub(crate) fn of_range(&self, range: u16) -> Self {
-        Self { name: format!("range {range}: "), ..Self::new(Rc::clone(&self.tell), self.level) }
+        Self { name: format!("range {range}: "), ..Self::new(Rc::clone(&self.sink), self.level) }
     }
 
     /// Writes a message, unless its level is too low.
-    pub(crate) fn tell(&self, level: Level, text: impl Into<String>) {
+    pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level {
-            (self.tell)(level, format!("{}{}", self.name, text.into()));
+            (self.sink)(level, format!("{}{}", self.name, text.into()));
         }
     }
 
     /// Reports a problem, or that there is none, unless this is the latest state of the link to this site or address.
-    pub(crate) fn state(&mut self, place: &str, state: &str) {
+    pub(crate) fn link_state(&mut self, place: &str, state: &str) {
         if !self.is(place, state) {
             self.latest.insert(place.to_owned(), state.to_owned());
             let level = if state == IN_SYNC { Level::Notice } else { Level::Warning };
-            self.tell(level, format!("link to {place}: {state}"));
+            self.log(level, format!("link to {place}: {state}"));
         }
     }
 
@@ -99,19 +99,19 @@ impl Reports {
     }
 
     /// Reports that the log cannot be written, and that it can again.
-    pub(crate) fn log(&mut self, problem: Option<&str>) {
+    pub(crate) fn wal_problem(&mut self, problem: Option<&str>) {
         if problem.is_some() == self.has_problem {
             return;
         }
         self.has_problem = problem.is_some();
         match problem {
             Some(problem) => {
-                self.tell(
+                self.log(
                     Level::Warning,
                     format!("the write-ahead log cannot be written, so writes are refused: {problem}"),
                 );
             }
-            None => self.tell(Level::Notice, "the write-ahead log can be written again"),
+            None => self.log(Level::Notice, "the write-ahead log can be written again"),
         }
     }
 }
@@ -128,15 +128,15 @@ mod tests {
         let told = Rc::new(RefCell::new(Vec::new()));
         let snapshot = Rc::clone(&told);
         let tell = move |level, text| snapshot.borrow_mut().push(format!("{level}: {text}"));
-        let mut reports = Reports::new(Rc::new(tell), Level::Warning);
+        let mut logger = Logger::new(Rc::new(sink), Level::Warning);
         for reason in ["refused", "refused", "closed"] {
-            reports.state("oslo", reason);
+            logger.link_state("oslo", reason);
         }
-        reports.forget("oslo");
-        reports.state("oslo", "closed");
-        reports.state("oslo", IN_SYNC);
+        logger.forget("oslo");
+        logger.link_state("oslo", "closed");
+        logger.link_state("oslo", IN_SYNC);
         for problem in [None, Some("full"), Some("full"), None] {
-            reports.log(problem);
+            logger.log(problem);
         }
         assert_eq!(
             *told.borrow(),
