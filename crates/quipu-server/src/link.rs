@@ -43,7 +43,7 @@ use crate::resp::Writer;
 use crate::script;
 use crate::shard::Handle;
 use crate::shared_log::{self, SharedLog};
-use crate::stream::{ReadEnd, Session, WriteEnd, encrypted, plain};
+use crate::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
 use crate::tls::{Need, name_of};
 use crate::transfer::{SILENCE, frame, patiently, receive, send};
 use traffic::{Batch, read_all, write_all};
@@ -66,7 +66,7 @@ const REPORT_EVERY: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy)]
 pub(crate) enum Way {
     /// A connection between the sites, which may be encrypted.
-    Socket(Option<Session>),
+    Socket(Option<TlsSession>),
     /// The connections of both sites to the engine of the shared log. They are as safe as the operator has made them.
     Log,
 }

@@ -24,7 +24,7 @@ use crate::moving::Saves;
 use crate::outgoing::Held;
 use crate::queues::Queues;
 use crate::server::{Client, Server};
-use crate::shared_log::Session;
+use crate::shared_log::NatsSession;
 
 pub(crate) struct Shard {
     /// The number of the range, or 0 for all keys.
@@ -44,9 +44,9 @@ pub(crate) struct Shard {
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedSender<String>,
     /// Requests to the engine of the shared log, and the other end for the task that carries them out.
-    pub(crate) asks: UnboundedSender<EngineRequest>,
-    pub(crate) asked: Option<UnboundedReceiver<EngineRequest>>,
-    pub(crate) session: Weak<Session>,
+    pub(crate) asks: UnboundedSender<Ask>,
+    pub(crate) asked: Option<UnboundedReceiver<Ask>>,
+    pub(crate) session: Weak<NatsSession>,
     /// Published messages for read replicas.
     pub(crate) readers: Rc<crate::link::Feed>,
     /// The buffer for effects of the site's machine.

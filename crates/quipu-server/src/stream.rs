@@ -22,14 +22,14 @@ const HURRY: Duration = Duration::from_secs(10);
 /// The receiving half.
 pub(crate) enum ReadEnd {
     Plain(OwnedReadHalf),
-    Tls(ReadHalf<TlsStream<TcpStream>>, Session),
+    Tls(ReadHalf<TlsStream<TcpStream>>, TlsSession),
     /// Nothing arrives. The other end is a part of this program.
     Quiet,
 }
 
 /// An encrypted connection, as sites see it.
 #[derive(Clone, Copy)]
-pub(crate) struct Session {
+pub(crate) struct TlsSession {
     /// Bytes that only both ends of this connection know.
     pub(crate) binding: [u8; 32],
     /// True if the other end has shown a valid certificate.
@@ -80,14 +80,14 @@ pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, Wr
         TlsStream::Server(stream) => stream.get_ref().1.export_keying_material(binding, label, None),
     };
     let has_certificate = stream.get_ref().1.peer_certificates().is_some();
-    let session = Session { binding: binding.map_err(io::Error::other)?, has_certificate };
+    let session = TlsSession { binding: binding.map_err(io::Error::other)?, has_certificate };
     let (reader, writer) = split(stream);
     Ok((ReadEnd::Tls(reader, session), WriteEnd::Tls(RefCell::new(writer))))
 }
 
 impl ReadEnd {
     /// Returns the encrypted connection, if it is one.
-    pub(crate) const fn session(&self) -> Option<&Session> {
+    pub(crate) const fn session(&self) -> Option<&TlsSession> {
         match self {
             Self::Plain(_) | Self::Quiet => None,
             Self::Tls(_, session) => Some(session),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::Session;
+use super::NatsSession;
 use super::error::{Error, failed};
 use super::tunnel::HURRY;
 use crate::ranges::Ranges;
@@ -20,7 +20,7 @@ const FAILED: &str = "cannot reach the other servers";
 
 /// Tells the others what this server holds, and hears the same of them. Of several shards, the first does it. The others step in
 /// while its notices do not arrive.
-pub(super) async fn exchange(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+pub(super) async fn exchange(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
     let (client, Some(subject)) = (&session.engine.client, &session.engine.directory) else { return Ok(()) };
     let mut notices = client.subscribe(subject.clone()).await.map_err(failed(FAILED))?;
     let mut ticks = interval(EVERY);
@@ -51,7 +51,7 @@ fn hear(server: &Handle, notice: &[u8]) {
 }
 
 /// Tells the others what this server holds. A shard without its content does not count yet.
-async fn tell(server: &Handle, session: &Session) -> Result<(), Error> {
+async fn tell(server: &Handle, session: &NatsSession) -> Result<(), Error> {
     let notice = {
         let mut server = server.borrow_mut();
         let whole = server.shards().filter(|shard| shard.is_current).map(|shard| shard.range).collect();

@@ -58,7 +58,7 @@ pub struct SharedLog {
 }
 
 /// A connection to the engine.
-pub(crate) struct Session {
+pub(crate) struct NatsSession {
     engine: Engine,
     /// The subjects of the other ends of links.
     links: RefCell<Vec<Subject>>,
@@ -101,7 +101,7 @@ pub(crate) async fn serve(server: Rc<Handle>) {
         (server.config.log.clone(), server.asked.take())
     };
     let (Some(log), Some(mut asks)) = (log, asks) else { return };
-    let (mut session, mut was_down) = (None::<Rc<Session>>, false);
+    let (mut session, mut was_down) = (None::<Rc<NatsSession>>, false);
     spawn(offer_room(Rc::clone(&server)));
     while let Some(ask) = asks.recv().await {
         if ask == EngineRequest::Begin {
@@ -136,7 +136,7 @@ async fn offer_room(server: Rc<Handle>) {
     }
 }
 
-async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<Rc<Session>> {
+async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<Rc<NatsSession>> {
     let (site, range) = {
         let server = server.borrow();
         (server.site.name(), server.own_range())
@@ -149,7 +149,7 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<R
     };
     match result.await {
         Ok((engine, (first, last, own), removed)) => {
-            let session = Rc::new(Session {
+            let session = Rc::new(NatsSession {
                 engine,
                 links: RefCell::default(),
                 since: instant(),
@@ -180,7 +180,7 @@ async fn begin(server: &Rc<Handle>, log: &SharedLog, was_down: bool) -> Option<R
 }
 
 /// Fails when the connection is lost or silent, or a stream could lose messages.
-async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+async fn watch(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
     let check = async {
         loop {
             sleep(CHECK_INTERVAL).await;
@@ -194,8 +194,8 @@ async fn watch(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
     }
 }
 
-async fn carry_out(server: Rc<Handle>, session: Rc<Session>, ask: EngineRequest) -> Result<(), Error> {
-    let is_append = matches!(ask, EngineRequest::Append(..));
+async fn carry_out(server: Rc<Handle>, session: Rc<NatsSession>, ask: Ask) -> Result<(), Error> {
+    let is_append = matches!(ask, Ask::Append(..));
     let answer = session.engine.carry_out(ask).await?;
     // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
     while server.borrow().log.disk().has_problem() && !is_append {
@@ -269,14 +269,15 @@ impl Server {
     /// Returns true if the error of a link through the log need not be reported: the log cannot be reached, which has its own message,
     /// the other site may not have noticed yet that it can, or the next attempt finds the reason.
     pub(crate) fn awaits_link(&self, address: &str, error: &io::Error) -> bool {
-        let is_settled = |session: Rc<Session>| !session.is_over.get() && session.since.elapsed() >= SILENCE;
+        let is_settled =
+            |session: Rc<NatsSession>| !session.is_over.get() && session.since.elapsed() >= SILENCE;
         let is_on_log = self.config.log.is_some() && SharedLog::parse(address).is_some();
         let has_ended = matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe);
         is_on_log && (has_ended || !self.session.upgrade().is_some_and(is_settled))
     }
 }
 
-impl Session {
+impl NatsSession {
     /// Runs a task until the session is over. An error of the task ends the session.
     fn spawn(self: &Rc<Self>, server: &Rc<Handle>, task: impl Future<Output = Result<(), Error>> + 'static) {
         spawn(Rc::clone(self).run(Rc::clone(server), Box::pin(task)));

@@ -12,7 +12,7 @@ use quipu_site::Message;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::Session;
+use super::NatsSession;
 use super::error::{Error, Kind, failed};
 use crate::clock::steady;
 use crate::server::Server;
@@ -79,7 +79,7 @@ impl Server {
 
 /// The sending end of a session.
 struct Sender<'a> {
-    session: &'a Session,
+    session: &'a NatsSession,
     subject: String,
     /// The subject of confirmations.
     inbox: String,
@@ -91,7 +91,7 @@ struct Sender<'a> {
 }
 
 /// Sends published messages to the servers that only read.
-pub(super) async fn publish_all(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+pub(super) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
     let (feed, site) = (Rc::clone(&server.borrow().readers), server.borrow().site.name());
     let (subject, inbox) = (subject(&session), session.engine.client.new_inbox());
     let replies = session.engine.client.subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
@@ -203,7 +203,11 @@ impl Source {
 }
 
 /// Delivers the published messages of other sites at a server that only reads. `was_down` is true if it may have missed some.
-pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>, was_down: bool) -> Result<(), Error> {
+pub(super) async fn hear_all(
+    server: Rc<Handle>,
+    session: Rc<NatsSession>,
+    was_down: bool,
+) -> Result<(), Error> {
     let mut messages = session.engine.client.subscribe(subject(&session)).await.map_err(failed(FAILED))?;
     if was_down {
         server.borrow().miss_unknown();
@@ -237,7 +241,7 @@ pub(super) async fn hear_all(server: Rc<Handle>, session: Rc<Session>, was_down:
     Ok(())
 }
 
-fn subject(session: &Session) -> String {
+fn subject(session: &NatsSession) -> String {
     format!("{}.published", session.engine.name)
 }
 

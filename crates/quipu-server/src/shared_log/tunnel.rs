@@ -15,7 +15,7 @@ use quipu_site::{Input, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
-use super::Session;
+use super::NatsSession;
 use super::error::{Error, failed};
 use super::nats::token;
 use crate::link::{self, Way};
@@ -75,7 +75,7 @@ impl Server {
 const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
-pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<Session>) -> Result<(), Error> {
+pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
     let client = session.engine.client.clone();
     let me = server.borrow().site.name();
     let subject = format!("{}.dial.{}", session.engine.name, token(me.as_str()));
@@ -122,7 +122,7 @@ pub(crate) async fn leave(server: &Handle) {
 
 /// Begins to move the bytes of a link between two subjects.
 fn begin(
-    session: Rc<Session>,
+    session: Rc<NatsSession>,
     messages: Subscriber,
     [here, there]: [Subject; 2],
 ) -> (DuplexStream, DuplexStream) {
