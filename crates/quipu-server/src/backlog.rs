@@ -30,11 +30,11 @@ impl Server {
 
     /// Decides whether writes may continue, after a commit or a sync.
     pub(crate) fn update_backlog(&self) {
-        let is_unsynced = self.log.end() - self.log.synced().min(self.log.end()) > self.max_unsynced();
+        let is_unsynced = self.wal.end() - self.wal.synced().min(self.wal.end()) > self.max_unsynced();
         // A disk that fails makes the server refuse writes instead.
-        let waits_for_disk = is_unsynced && !self.log.disk().has_problem();
+        let waits_for_disk = is_unsynced && !self.wal.disk().has_problem();
         if waits_for_disk {
-            self.log.disk().sync_once();
+            self.wal.disk().sync_once();
         }
         let is_backlogged = waits_for_disk || self.site.store.uncommitted_bytes() > MAX_UNCOMMITTED;
         if self.is_backlogged.replace(is_backlogged) && !is_backlogged {
@@ -52,16 +52,16 @@ impl Server {
 
     #[cold]
     fn spill_frames(&mut self) {
-        if self.log.disk().has_problem() {
+        if self.wal.disk().has_problem() {
             return;
         }
         let shard = &mut *self.shard;
         for frame in shard.site.store.take_sealed() {
-            shard.log.append(frame, clock::steady());
+            shard.wal.append(frame, clock::steady());
         }
-        self.log.write(true);
-        self.log.disk().wait_for_sync(SYNC_TIMEOUT);
-        self.log.free_frames(0);
+        self.wal.write(true);
+        self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
+        self.wal.free_frames(0);
         self.news.send_modify(|times| *times += 1);
     }
 

@@ -72,7 +72,7 @@ impl Session {
         {
             server.unblock(*number);
             self.asked = None;
-            self.client.decided.set(Some((server.shard.range, server.log.end())));
+            self.client.decided.set(Some((server.shard.range, server.wal.end())));
         }
         self.abandon(server);
         // The reply waits until the log has the result, and everything that the home knew.

@@ -125,7 +125,7 @@ impl Server {
         if self.site.store.policy().0 == Policy::None || self.site.is_receiving_snapshot() {
             return Room::Full;
         }
-        if self.log.disk().has_problem() {
+        if self.wal.disk().has_problem() {
             // The log could not take the removals. Writes are refused for that reason.
             return Room::Enough;
         }

@@ -63,7 +63,7 @@ pub(crate) fn used_memory(server: &Server) -> u64 {
 }
 
 fn log(server: &Server) -> u64 {
-    (server.site.store.unsent_memory() + server.log.memory()) as u64
+    (server.site.store.unsent_memory() + server.wal.memory()) as u64
 }
 
 /// Returns the allocated memory in bytes. Without a [counting allocator](crate::Config::allocated), that is the memory of the

@@ -65,7 +65,7 @@ impl Server {
         let is_member = !self.site.only_reads() && !self.site.is_loading();
         let has_others = is_member && self.site.members().len() > 1;
         self.keep_mark(has_others);
-        let (site, is_writable) = (&self.shard.site, !self.log.disk().has_problem());
+        let (site, is_writable) = (&self.shard.site, !self.wal.disk().has_problem());
         let states = site.home_states().into_iter().filter(|_| is_member);
         let homes = states.map(|(name, state)| {
             // A site does not read its links while it cannot write, so silence means nothing.
@@ -95,15 +95,15 @@ impl Server {
     /// The next tick repeats what fails. Until then, the home cannot be moved, or a start waits for all members.
     fn keep_mark(&mut self, has_others: bool) {
         let mark = |behind| mark_behind(&Directory(self.directory.clone()), behind).is_ok();
-        let has_problem = self.log.disk().has_problem();
+        let has_problem = self.wal.disk().has_problem();
         self.home_watch.mark = match self.home_watch.mark {
             Mark::Set if has_problem => Mark::Set,
             _ if has_problem && has_others && mark(true) => Mark::Set,
             Mark::Inherited | Mark::Set if !has_problem && !self.site.is_behind() => {
-                self.log.disk().sync();
-                Mark::Until(self.log.end())
+                self.wal.disk().sync();
+                Mark::Until(self.wal.end())
             }
-            Mark::Until(end) if self.log.synced() >= end && mark(false) => Mark::Removed,
+            Mark::Until(end) if self.wal.synced() >= end && mark(false) => Mark::Removed,
             unchanged => unchanged,
         };
         let is_marked = self.home_watch.mark == Mark::Set;
@@ -206,7 +206,7 @@ impl Session {
             }
             server.commit();
             server.keep_mark(true);
-            if server.log.disk().has_problem() && !server.site.can_move_unlogged(&server.log) {
+            if server.wal.disk().has_problem() && !server.site.can_move_unlogged(&server.wal) {
                 replies.error(CANNOT_MOVE);
             } else {
                 server.site.store.execute(args, &mut replies);

@@ -119,7 +119,7 @@ impl Housekeeper {
     fn sync_log(&self) {
         let (done, wait) = channel();
         self.state.busy.fetch_add(1, Ordering::Relaxed);
-        if self.log.send(Job::Sync(done)).is_ok() {
+        if self.wal.send(Job::Sync(done)).is_ok() {
             let _ = wait.recv();
         }
     }

@@ -174,9 +174,9 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
 
 /// Writes the state of the log. Redis calls it an AOF, and a snapshot of the content a rewrite.
 fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
-    let disk = server.log.disk();
+    let disk = server.wal.disk();
     let (bytes, snapshots) =
-        (server.log.end() - server.log.begin(), u64::from(server.site.is_snapshotting()));
+        (server.wal.end() - server.wal.begin(), u64::from(server.site.is_snapshotting()));
     numbers(
         text,
         &[
@@ -233,7 +233,7 @@ fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
 }
 
 fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
-    let (end, now) = (server.log.end(), server.site.store.now());
+    let (end, now) = (server.wal.end(), server.site.store.now());
     match &server.following {
         None if server.site.only_reads() => {
             let ((host, port), is_up) = (&server.upstream, server.shared_log_problem().is_none());
@@ -275,7 +275,7 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
             u8::from(server.links.get(&name).is_some_and(|link| link.is_encrypted)),
         )?;
     }
-    let lag = end - server.log.begin();
+    let lag = end - server.wal.begin();
     for (index, name) in (server.site.peers().count()..).zip(server.site.absent_since_start()) {
         write!(
             text,

@@ -437,7 +437,7 @@ async fn commit_all(server: Rc<Handle>) {
 
 /// Sends replies when the disk's thread has written what they depend on.
 async fn release_all(server: Rc<Handle>) {
-    let mut progress = server.borrow().log.disk().progress();
+    let mut progress = server.borrow().wal.disk().progress();
     // The thread ends only with the process.
     while progress.changed().await.is_ok() {
         let mut server = server.borrow_mut();

@@ -18,13 +18,13 @@ use crate::housekeeping::Chore;
 const RECENT: usize = 8 << 20;
 
 /// The main thread's side of the log.
-pub(crate) struct FileLog {
+pub(crate) struct FileWal {
     directory: Directory,
     disk: Disk,
     /// The positions at which the files began at the latest look, ascending.
     files: Vec<u64>,
     end: u64,
-    /// Records that were appended since the latest [`FileLog::write`].
+    /// Records that were appended since the latest [`FileWal::write`].
     unwritten: Vec<u8>,
     /// The position up to which clients have waited for the log.
     awaited: u64,
@@ -43,7 +43,7 @@ struct Kept {
     frame: Frame,
 }
 
-impl FileLog {
+impl FileWal {
     /// Continues the log of a directory, which ends at `end`.
     pub(crate) fn new(directory: Directory, end: u64, disk: Disk) -> Self {
         Self {
@@ -143,7 +143,7 @@ impl FileLog {
     }
 }
 
-impl Wal for FileLog {
+impl Log for FileWal {
     fn begin(&self) -> u64 {
         self.files.first().copied().unwrap_or(0)
     }
@@ -173,7 +173,7 @@ impl Wal for FileLog {
         kept.map(|kept| Entry { frame: &kept.frame, since: kept.since, next: kept.next })
     }
 
-    /// Appends a frame, which is written with the next call of [`FileLog::write`].
+    /// Appends a frame, which is written with the next call of [`FileWal::write`].
     fn append(&mut self, frame: Frame, now: u64) {
         append_record(&mut self.unwritten, &frame.bytes);
         let next = self.end + (HEAD + frame.bytes.len()) as u64;

@@ -40,8 +40,8 @@ pub(crate) fn text(server: &mut Server) -> String {
     server.usage.settle();
     let mut text = String::new();
     let lookups = server.lookups();
-    let size = |shard: &Shard| shard.log.end() - shard.log.begin();
-    let is_writable = server.shards().all(|shard| shard.log.disk().problem().is_none());
+    let size = |shard: &Shard| shard.wal.end() - shard.wal.begin();
+    let is_writable = server.shards().all(|shard| shard.wal.disk().problem().is_none());
     let starts = server.shards().map(|shard| shard.site.store.starts()).max();
     let is_ready = !server.shards().any(|shard| shard.site.is_loading());
     for (name, kind, help, value) in [
@@ -99,7 +99,7 @@ pub(crate) fn text(server: &mut Server) -> String {
 /// Writes the counters of events that also leave a warning in the log.
 fn faults(server: &Server, text: &mut String) {
     let stats = &server.stats;
-    let disk_errors = server.sum(|shard| shard.log.disk().errors());
+    let disk_errors = server.sum(|shard| shard.wal.disk().errors());
     for (name, help, value) in [
         ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", stats.evicted_clients),
         (
@@ -201,7 +201,7 @@ fn members(server: &mut Server) -> Vec<Member> {
     let mut all: SmallMap<String, Member> = SmallMap::new();
     // A server that only reads needs no links.
     for shard in server.shards_mut().filter(|shard| !shard.site.only_reads()) {
-        let (begin, end, own) = (shard.log.begin(), shard.log.end(), shard.site.name());
+        let (begin, end, own) = (shard.wal.begin(), shard.wal.end(), shard.site.name());
         for name in shard.site.members().into_keys().filter(|name| name != own.as_str()) {
             let peer = shard.site.peer(name.as_str().into());
             let known = peer.map_or(begin, |peer| peer.known().max(begin));

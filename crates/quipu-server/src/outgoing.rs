@@ -165,7 +165,7 @@ impl Server {
         }
         let decided = decided.map_or(0, |(_, end)| end);
         let must_wait =
-            matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.log.disk().written();
+            matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.wal.disk().written();
         if must_wait {
             outgoing.hold();
             self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
@@ -176,7 +176,7 @@ impl Server {
 
     /// Notes that everything before the log's end was committed, and sends the replies that waited for it.
     pub(crate) fn release_committed(&mut self) {
-        let end = self.log.end();
+        let end = self.wal.end();
         let new = self.held.iter_mut().rev().take_while(|held| held.position.is_none());
         new.for_each(|held| held.position = Some(end));
         self.release();
@@ -187,9 +187,9 @@ impl Server {
         if self.held.is_empty() {
             return;
         }
-        let mut durable = self.log.disk().durable();
-        if self.site.has_unsynced_escrow(&self.log) {
-            durable.done = durable.done.min(self.log.synced());
+        let mut durable = self.wal.disk().durable();
+        if self.site.has_unsynced_trade(&self.wal) {
+            durable.done = durable.done.min(self.wal.synced());
         }
         if self.config.fsync == Fsync::Log {
             let known = self.site.known_to_shared_log();

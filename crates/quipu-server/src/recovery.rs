@@ -15,7 +15,7 @@ use crate::StartError;
 use crate::config::{Config, Former};
 use crate::disk::Disk;
 use crate::files::Directory;
-use crate::log::FileLog;
+use crate::log::FileWal;
 
 /// The file that marks a directory which the release with format 4 has begun. The port of its server answers scrapers on other
 /// machines, so that an upgrade cuts none off.
@@ -28,7 +28,7 @@ const WARNING: &str = "other machines can read /metrics without a password: set 
 /// The recovered state.
 pub(crate) struct Recovered {
     pub(crate) directory: Opened,
-    pub(crate) log: FileLog,
+    pub(crate) log: FileWal,
     pub(crate) site: String,
     /// The name of another site that has used the directory.
     pub(crate) former: Option<String>,
@@ -92,7 +92,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         is_torn || content.store.directory() == 0 || data_dir::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
-    let log = FileLog::new(files, end, disk);
+    let log = FileWal::new(files, end, disk);
     Ok(Recovered { directory: content, log, site, former, lock, has_open_metrics, is_behind, notes })
 }
 

@@ -21,7 +21,7 @@ use crate::events::Events;
 use crate::housekeeping::Chore;
 use crate::latency::Latency;
 use crate::link::Congestion;
-use crate::log::FileLog;
+use crate::log::FileWal;
 use crate::logging::Level;
 use crate::moving::{Following, Migration};
 use crate::pause::Pause;
@@ -213,15 +213,15 @@ impl Server {
             // All changes of a script are in one frame.
             return;
         }
-        let end = self.log.end();
+        let end = self.wal.end();
         let shard = &mut *self.shard;
-        shard.site.commit(&mut shard.log, now());
+        shard.site.commit(&mut shard.wal, now());
         self.tell_stale(None);
         self.tell_followers();
-        let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.log);
-        self.watch("aof-write", |server| server.log.write(is_urgent));
-        if self.site.has_unsynced_escrow(&self.log) {
-            self.log.disk().sync();
+        let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
+        self.watch("aof-write", |server| server.wal.write(is_urgent));
+        if self.site.has_unsynced_trade(&self.wal) {
+            self.wal.disk().sync();
         }
         self.wake_links(end);
         self.release_committed();
@@ -232,10 +232,10 @@ impl Server {
     /// Passes an event to the site's machine, and carries out its effects. The next commit writes what it has appended to
     /// the log.
     pub(crate) fn step(&mut self, input: Input<'_>) {
-        let (is_message, end) = (matches!(input, Input::Received(..)), self.log.end());
+        let (is_message, end) = (matches!(input, Input::Received(..)), self.wal.end());
         self.drive(|site, log, effects| site.step(input, log, now(), effects));
         if is_message
-            && self.log.end() != end
+            && self.wal.end() != end
             && let Some(following) = &self.following
         {
             following.progress.note_changes();
@@ -243,11 +243,11 @@ impl Server {
     }
 
     /// Lets the site's machine act, and carries out the effects.
-    pub(crate) fn drive(&mut self, act: impl FnOnce(&mut Site, &mut FileLog, &mut Vec<Effect>)) {
-        let (end, mut effects) = (self.log.end(), std::mem::take(&mut self.effects));
+    pub(crate) fn drive(&mut self, act: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>)) {
+        let (end, mut effects) = (self.wal.end(), std::mem::take(&mut self.effects));
         let shard = &mut *self.shard;
         let removed = shard.site.store.lookups().removed;
-        act(&mut shard.site, &mut shard.log, &mut effects);
+        act(&mut shard.site, &mut shard.wal, &mut effects);
         self.count_removed(removed);
         self.wake_links(end);
         effects.drain(..).for_each(|effect| self.carry_out(effect));
@@ -257,7 +257,7 @@ impl Server {
 
     /// Wakes the links if the log has grown since it ended at `end`.
     fn wake_links(&self, end: u64) {
-        if self.log.end() != end {
+        if self.wal.end() != end {
             self.news.send_modify(|times| *times += 1);
         }
     }
@@ -293,14 +293,14 @@ impl Server {
             Effect::Dial(address) => _ = self.dials.send(address),
             Effect::SharedLog(ask) => _ = self.asks.send(ask),
             Effect::Snapshot(SnapshotStep::Begin) => {
-                self.log.disk().keep(Chore::BeginSnapshot);
+                self.wal.disk().keep(Chore::BeginSnapshot);
                 self.changed.notify_one();
             }
-            Effect::Snapshot(SnapshotStep::Part(part)) => self.log.disk().keep(Chore::SnapshotPart(part)),
+            Effect::Snapshot(SnapshotStep::Part(part)) => self.wal.disk().keep(Chore::SnapshotPart(part)),
             Effect::Snapshot(SnapshotStep::End(position)) => {
-                self.log.disk().keep(Chore::EndSnapshot(position))
+                self.wal.disk().keep(Chore::EndSnapshot(position))
             }
-            Effect::DropWalBefore(position) => self.log.forget(position),
+            Effect::DropLogBefore(position) => self.wal.forget(position),
             Effect::Confirmed => {
                 self.release();
                 self.confirmed.send_modify(|times| *times += 1);
@@ -326,7 +326,7 @@ impl Server {
     pub(crate) fn refusal(&self, writes: bool, grows: bool) -> Option<String> {
         let refusal = self.site.refusal(grows);
         let refuses_writes =
-            || self.log.disk().has_problem() || self.lacks_shared_log() || self.site.only_reads();
+            || self.wal.disk().has_problem() || self.lacks_shared_log() || self.site.only_reads();
         if refusal.is_none() && !(writes && refuses_writes()) {
             return None;
         }
@@ -356,7 +356,7 @@ impl Server {
                     .to_owned(),
             ),
             None => {
-                let problem = self.log.disk().problem()?;
+                let problem = self.wal.disk().problem()?;
                 Some(format!(
                     "MISCONF the write-ahead log cannot be written ({problem}): writes are refused until it can"
                 ))
@@ -391,7 +391,7 @@ impl Server {
         self.measure_memory();
         self.limit_forwarded_replies();
         self.tend_scripts();
-        let disk = self.log.disk();
+        let disk = self.wal.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
         for warning in disk.take_warnings() {
             self.logger.log(Level::Warning, warning);
@@ -403,7 +403,7 @@ impl Server {
         self.set_time();
         self.report_clock();
         self.report_expired();
-        let disk = self.log.disk();
+        let disk = self.wal.disk();
         if let Some(ended) = disk.ended().filter(|ended| self.last_snapshot != Some(*ended)) {
             let size = disk
                 .last_snapshot()
@@ -420,8 +420,8 @@ impl Server {
 
     /// Returns the error of a disk that refuses the latest changes.
     pub(crate) fn unsaved(&self) -> StartError {
-        let problem = self.log.disk().problem().unwrap_or_default();
-        let mut keys = self.log.unwritten_keys();
+        let problem = self.wal.disk().problem().unwrap_or_default();
+        let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);
         StartError::Unsaved { problem, keys }
     }
@@ -438,7 +438,7 @@ impl Server {
 
     /// Saves the next part of a snapshot. Returns false if there is none, or enough of them wait for the disk.
     pub(crate) fn save_snapshot(&mut self) -> bool {
-        if self.has_script() || !self.site.is_snapshotting() || !self.log.disk().has_room() {
+        if self.has_script() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
             return false;
         }
         self.commit();
@@ -450,6 +450,6 @@ impl Server {
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
         let needed = linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX);
-        self.log.free_frames(needed);
+        self.wal.free_frames(needed);
     }
 }

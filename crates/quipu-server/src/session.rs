@@ -354,7 +354,7 @@ impl Session {
         if let Some(following) = &server.following {
             following.progress.note_write(&self.client.address);
         }
-        self.wrote = server.log.end() + 1;
+        self.wrote = server.wal.end() + 1;
         self.has_written = true;
         server.note_backlog();
     }

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 use crate::eviction::Eviction;
 use crate::home_watch::HomeWatch;
 use crate::link::{EndedLink, Link};
-use crate::log::FileLog;
+use crate::log::FileWal;
 use crate::logging::Logger;
 use crate::moving::Saves;
 use crate::outgoing::Held;
@@ -35,7 +35,7 @@ pub(crate) struct Shard {
     _lock: File,
     /// The keyspace and its replication.
     pub(crate) site: Site,
-    pub(crate) log: FileLog,
+    pub(crate) wal: FileWal,
     /// The connections to other sites.
     pub(crate) links: BTreeMap<NodeName, Link>,
     pub(crate) ended_links: BTreeMap<NodeName, EndedLink>,
@@ -86,7 +86,7 @@ impl Shard {
         directory: PathBuf,
         lock: File,
         site: Site,
-        log: FileLog,
+        log: FileWal,
         logger: Logger,
         dials: UnboundedSender<String>,
     ) -> Self {
@@ -97,7 +97,7 @@ impl Shard {
             directory,
             _lock: lock,
             site,
-            log,
+            wal: log,
             links: BTreeMap::new(),
             ended_links: BTreeMap::new(),
             connections: Rc::new(()),

@@ -94,7 +94,7 @@ pub(crate) async fn prepare(
     set_all(server, settings)?;
     if is_renamed {
         server.commit();
-        if !server.log.disk().finish().await {
+        if !server.wal.disk().finish().await {
             return Err(server.unsaved());
         }
         save_name(&server.directory, server.site.name().as_str())?;

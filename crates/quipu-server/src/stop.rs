@@ -91,7 +91,7 @@ pub(crate) async fn drain(shard: &Handle, redirects: bool) -> bool {
         shard.borrow().redirect_blocked();
     }
     let mut are_served = |server: &Server| {
-        let are_released = server.held.is_empty() || server.log.disk().has_problem();
+        let are_released = server.held.is_empty() || server.wal.disk().has_problem();
         server.answers.is_empty() && are_released && (!redirects || server.blocked.is_empty())
     };
     until(shard, FLUSH_TIMEOUT, &mut are_served).await;
@@ -105,7 +105,7 @@ async fn hand_over(server: &Handle) {
         let mut server = server.borrow_mut();
         let heir = server.site.hand_over(clock::now());
         server.commit();
-        (heir, server.log.end())
+        (heir, server.wal.end())
     };
     let behind = |server: &Server| {
         let peers = server.site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
@@ -114,7 +114,7 @@ async fn hand_over(server: &Handle) {
         awaited.map(|(name, _)| name.to_string()).collect::<Vec<_>>()
     };
     let mut is_over = |server: &Server| {
-        behind(server).is_empty() || server.log.disk().has_problem() || server.site.is_loading()
+        behind(server).is_empty() || server.wal.disk().has_problem() || server.site.is_loading()
     };
     if !until(server, HAND_OVER, &mut is_over).await {
         let server = server.borrow();
@@ -210,7 +210,7 @@ async fn close_clients(server: &Handle) {
         for client in clients.clone().filter(|client| client.buffers.get(Buffer::Output) == 0) {
             client.killed.notify_one();
         }
-        clients.count() == 0 || server.log.disk().has_problem()
+        clients.count() == 0 || server.wal.disk().has_problem()
     };
     if !until(server, FLUSH_TIMEOUT, &mut is_over).await {
         let server = server.borrow();
@@ -244,7 +244,7 @@ impl Server {
     fn load_orphans(&mut self) {
         let shard = &mut *self.shard;
         let problem = match fs::read(shard.directory.join(ORPHANS)) {
-            Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.log) => return,
+            Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.wal) => return,
             Ok(_) => "it is damaged".to_owned(),
             Err(error) if error.kind() == ErrorKind::NotFound => return,
             Err(error) => error.to_string(),
@@ -308,7 +308,7 @@ pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) 
     let mut result = Ok(());
     for range in shards {
         let shard = server.of(range);
-        let disk = shard.borrow().log.disk().clone();
+        let disk = shard.borrow().wal.disk().clone();
         if !disk.finish().await {
             result = Err(shard.borrow().unsaved());
         }

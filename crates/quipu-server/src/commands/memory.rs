@@ -89,7 +89,7 @@ pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
 pub(super) fn purge(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.log.free_frames(u64::MAX);
+    server.wal.free_frames(u64::MAX);
     session.out.status("OK");
 }
 

@@ -125,12 +125,12 @@ pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         session.out.bulk(server.upstream.0.as_bytes());
         session.out.integer(server.upstream.1.into());
         session.out.bulk(if is_up { b"connected" } else { b"connect" });
-        return session.out.integer(i64::try_from(server.log.end()).unwrap_or(i64::MAX));
+        return session.out.integer(i64::try_from(server.wal.end()).unwrap_or(i64::MAX));
     }
     let Some(following) = &server.following else {
         session.out.array(3);
         session.out.bulk(b"master");
-        session.out.integer(i64::try_from(server.log.end()).unwrap_or(i64::MAX));
+        session.out.integer(i64::try_from(server.wal.end()).unwrap_or(i64::MAX));
         return session.out.array(0);
     };
     let (source, progress) = (&following.source, &following.progress);

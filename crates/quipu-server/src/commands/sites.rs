@@ -59,7 +59,7 @@ pub(super) fn wait(server: &mut Server, session: &mut Session, arguments: &[&[u8
     };
     server.commit();
     // A command that changed nothing has not made a frame.
-    let position = session.wrote.min(server.log.end());
+    let position = session.wrote.min(server.wal.end());
     session.wait(server, WaitFor::Sites { wanted, position }, millis);
 }
 

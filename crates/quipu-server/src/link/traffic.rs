@@ -107,7 +107,7 @@ pub(super) async fn read_all(
         let message = server.borrow_mut().receive_on_link(name, message)?;
         if let Some(message) = message {
             // The other site would take what is only in memory for saved.
-            while server.borrow().log.disk().has_problem() {
+            while server.borrow().wal.disk().has_problem() {
                 sleep(PAUSE).await;
                 server.borrow_mut().check_link(name)?;
             }

@@ -174,7 +174,7 @@ async fn give(server: &Rc<Handle>, range: u16) {
 
 /// Waits until another site has all changes of a shard. The log that all share is not enough, because it can lose its end.
 async fn is_taken_over(shard: &Handle) -> bool {
-    let (begin, end) = (instant(), shard.borrow().log.end());
+    let (begin, end) = (instant(), shard.borrow().wal.end());
     while begin.elapsed() < TIMEOUT {
         if shard.borrow().site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end) {
             return true;
@@ -190,7 +190,7 @@ async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
     let (disk, directory) = {
         let shard = shard.borrow();
         shard.logger.log(Level::Notice, "this server has released it");
-        (shard.log.disk().clone(), shard.directory.clone())
+        (shard.wal.disk().clone(), shard.directory.clone())
     };
     disk.finish().await;
     let tasks = server.borrow_mut().ranges.as_mut().and_then(|ranges| ranges.tasks.remove(&range));

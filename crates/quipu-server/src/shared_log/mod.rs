@@ -198,7 +198,7 @@ async fn carry_out(server: Rc<Handle>, session: Rc<NatsSession>, ask: Ask) -> Re
     let is_append = matches!(ask, Ask::Append(..));
     let answer = session.engine.carry_out(ask).await?;
     // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
-    while server.borrow().log.disk().has_problem() && !is_append {
+    while server.borrow().wal.disk().has_problem() && !is_append {
         sleep(Duration::from_millis(100)).await;
     }
     tell(&server, answer.as_told()).await;
@@ -215,7 +215,7 @@ impl Shard {
     /// Returns true if the shared log can be reached, and the number of bytes that it lacks of this site's log.
     fn shared_log_state(&self) -> (bool, u64) {
         let known = self.site.known_to_shared_log();
-        (known.is_some(), self.log.end().saturating_sub(known.unwrap_or(self.log.begin())))
+        (known.is_some(), self.wal.end().saturating_sub(known.unwrap_or(self.wal.begin())))
     }
 
     fn follows_shared_log(&self) -> bool {
