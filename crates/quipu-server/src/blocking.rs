@@ -7,7 +7,7 @@ use quipu_store::{Command, Output, play};
 use serde_bytes::ByteBuf;
 
 use crate::clock::now;
-use crate::homes::last_snapshot;
+use crate::homes::to_owned;
 use crate::server::{Block, Server};
 use crate::session::{After, Session};
 use crate::wait_for::WaitFor;
@@ -31,7 +31,7 @@ impl Session {
         let task = Task {
             key: ByteBuf::from(key),
             database: self.database,
-            commands: vec![last_snapshot(args)],
+            commands: vec![to_owned(args)],
             watched: None,
             user: server.limited_user(&self.client),
         };

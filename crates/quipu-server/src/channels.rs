@@ -12,7 +12,7 @@ use crate::server::{Client, Server};
 
 /// A message to a client that is not a reply.
 #[derive(Clone, Debug)]
-pub(crate) enum Message {
+pub(crate) enum Push {
     Published {
         /// The pattern that matched the channel, if any.
         pattern: Option<Rc<[u8]>>,
@@ -33,7 +33,7 @@ pub(crate) enum Message {
     Rest,
 }
 
-impl Message {
+impl Push {
     /// Returns the approximate size in memory, in bytes.
     pub(crate) fn size(&self) -> usize {
         match self {
@@ -52,12 +52,12 @@ impl Message {
 #[derive(Clone)]
 pub(crate) struct Outbox {
     pub(crate) client: Rc<Client>,
-    pub(crate) messages: UnboundedSender<Message>,
+    pub(crate) messages: UnboundedSender<Push>,
 }
 
 impl Outbox {
     /// Sends a message. Returns false if the client reads too slowly. It is then disconnected, as in Redis.
-    pub(crate) fn send(&self, message: Message) -> bool {
+    pub(crate) fn send(&self, message: Push) -> bool {
         self.client.queue_message(message.size()) && self.messages.send(message).is_ok()
     }
 }
@@ -126,7 +126,7 @@ impl Channels {
             for subscriber in subscribers {
                 let (pattern, channel, payload) = (pattern.clone(), Rc::clone(channel), Rc::clone(payload));
                 if !subscriber.is_cut.get()
-                    && subscriber.outbox.send(Message::Published { pattern, channel, payload })
+                    && subscriber.outbox.send(Push::Published { pattern, channel, payload })
                 {
                     subscriber.note_source(source);
                     receivers += 1;

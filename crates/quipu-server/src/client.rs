@@ -17,8 +17,8 @@ use crate::buffers::Buffer;
 use crate::channels::Outbox;
 use crate::commands::Known;
 use crate::hello::first_message;
-use crate::limits::notice_absence;
-use crate::link::Way;
+use crate::limits::set_keepalive;
+use crate::link::Transport;
 use crate::outgoing::Outgoing;
 use crate::ranges::Touched;
 use crate::server::{Block, Client, Server};
@@ -47,7 +47,7 @@ const HURRY: Duration = Duration::from_millis(200);
 const LATE: u64 = 2000;
 
 /// The reason for which a conversation ends.
-enum End {
+enum ConnectionEnd {
     Left,
     /// The other end is a site that requests a link.
     Link(Vec<u8>),
@@ -61,7 +61,7 @@ pub(crate) async fn serve(
     client: Rc<Client>,
 ) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    notice_absence(&socket, server.borrow().tcp_keepalive)?;
+    set_keepalive(&socket, server.borrow().tcp_keepalive)?;
     let acceptor = server.borrow().keys.acceptor.clone();
     let opened = tokio::select! {
         opened = open(socket, acceptor, is_encrypted) => opened,
@@ -79,11 +79,11 @@ pub(crate) async fn serve(
     let end = tokio::select! {
         end = isolate(converse(&server, &mut session, &mut reader, &outgoing)) => end.unwrap_or_else(|| {
             server.borrow_mut().report_panic(&client);
-            Ok(End::Left)
+            Ok(ConnectionEnd::Left)
         }),
-        () = client.killed.notified() => Ok(End::Left),
+        () = client.killed.notified() => Ok(ConnectionEnd::Left),
     };
-    if server.borrow().is_closing() && matches!(end, Ok(End::Left)) {
+    if server.borrow().is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
         Box::pin(crate::stop::flush(&mut session, &mut reader, &outgoing)).await;
     }
     {
@@ -93,9 +93,9 @@ pub(crate) async fn serve(
     }
     let (end, Some(outgoing)) = (end?, Rc::into_inner(outgoing)) else { return Ok(()) };
     match end {
-        End::Left => outgoing.into_socket().close().await,
-        End::Link(hello) => {
-            let way = Way::Socket(reader.session().copied());
+        ConnectionEnd::Left => outgoing.into_socket().close().await,
+        ConnectionEnd::Link(hello) => {
+            let way = Transport::Socket(reader.session().copied());
             link::accept(server, reader, outgoing.into_socket(), way, hello).await?;
         }
     }
@@ -123,7 +123,7 @@ pub(crate) async fn refuse(
     // A site sends its first message at once.
     let _ = timeout(HURRY, first).await;
     if let Some(hello) = first_message(&input) {
-        let way = Way::Socket(reader.session().copied());
+        let way = Transport::Socket(reader.session().copied());
         return link::accept(server, reader, writer, way, hello).await;
     }
     writer.write_all(format!("-{problem}\r\n").as_bytes()).await?;
@@ -136,7 +136,7 @@ async fn converse(
     session: &mut Session,
     reader: &mut ReadEnd,
     outgoing: &Rc<Outgoing>,
-) -> io::Result<End> {
+) -> io::Result<ConnectionEnd> {
     let (mut input, mut needed) = (Vec::with_capacity(INPUT_BEGIN), 1);
     loop {
         session.client.idle_seconds.set(Some(0));
@@ -144,7 +144,7 @@ async fn converse(
             read = read(reader, &mut input, needed, &session.client) => if read? == 0 {
                 // The client may still read.
                 outgoing.finish().await?;
-                return Ok(End::Left);
+                return Ok(ConnectionEnd::Left);
             } else {
                 None
             },
@@ -162,7 +162,7 @@ async fn converse(
             }
             if session.out.is_full() {
                 session.client.is_over_output_limit.set(true);
-                return Ok(End::Left);
+                return Ok(ConnectionEnd::Left);
             }
             outgoing.take(&mut session.out.bytes);
             finish(session, reader, outgoing, &mut input).await?;
@@ -173,16 +173,16 @@ async fn converse(
         if input.starts_with(b"GET /metrics ") {
             outgoing.take(&mut metrics::response(&mut server.borrow_mut(), &session.client));
             outgoing.finish().await?;
-            return Ok(End::Left);
+            return Ok(ConnectionEnd::Left);
         }
         if let Some(hello) = first_message(&input) {
-            return Ok(End::Link(hello));
+            return Ok(ConnectionEnd::Link(hello));
         }
         match turn(server, session, reader, outgoing, &mut input).await? {
             Some(more) if more <= COMMAND => needed = more,
             _ => {
                 outgoing.finish().await?;
-                return Ok(End::Left);
+                return Ok(ConnectionEnd::Left);
             }
         }
     }

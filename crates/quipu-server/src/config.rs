@@ -57,7 +57,7 @@ pub struct Config {
     pub remember_ids: u64,
     /// True if the site leaves the cluster of its directory and founds a new one.
     pub alone: bool,
-    /// True if the directory is a snapshot whose original is not used any more: the site keeps its parts of stocks.
+    /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
     pub has_moved: bool,
     /// The future of the site that has used the directory under another name.
     pub former: Former,
@@ -108,7 +108,7 @@ pub enum Former {
     /// It stays a member, and a message says so.
     #[default]
     StaysWithWarning,
-    /// It stays a member: the directory is a snapshot.
+    /// It stays a member: the directory is a copy.
     Stays,
     /// It is no member any more: its name has changed.
     Leaves,

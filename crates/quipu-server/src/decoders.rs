@@ -12,7 +12,7 @@ use crate::resp::{Request, Writer, parse};
 
 /// The sender of bytes.
 #[derive(Clone, Copy, Debug)]
-pub enum Source {
+pub enum FuzzSource {
     /// Requests of a client.
     Client,
     /// A file of the log.
@@ -23,18 +23,18 @@ pub enum Source {
     File,
 }
 
-impl Source {
+impl FuzzSource {
     /// All sources, by the name of their fuzz target.
     pub const ALL: [(&'static str, Self); 4] =
         [("resp", Self::Client), ("log", Self::Log), ("link", Self::Link), ("rdb", Self::File)];
 }
 
 /// Decodes bytes as the server does. Panics if an invariant does not hold.
-pub fn feed(source: Source, bytes: &[u8]) {
+pub fn feed(source: FuzzSource, bytes: &[u8]) {
     match source {
-        Source::Client => feed_requests(bytes),
-        Source::Log => feed_log(bytes),
-        Source::Link => {
+        FuzzSource::Client => feed_requests(bytes),
+        FuzzSource::Log => feed_log(bytes),
+        FuzzSource::Link => {
             let mut site = Site::new();
             let mut rest = bytes;
             // A damaged message ends the link.
@@ -46,7 +46,7 @@ pub fn feed(source: Source, bytes: &[u8]) {
             let _ = Hello::decode(bytes);
             feed_signals(bytes);
         }
-        Source::File => feed_file(bytes),
+        FuzzSource::File => feed_file(bytes),
     }
 }
 
@@ -273,14 +273,14 @@ fn id(site: &str) -> ReplicaId {
 }
 
 /// Returns valid inputs, which tests then damage.
-pub fn examples(source: Source) -> Vec<Vec<u8>> {
-    if let Source::Client = source {
+pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
+    if let FuzzSource::Client = source {
         let line = b"SET \"a b\" 'it\\'s' \"\\x00\\n\"\r\n*1\r\n$4\r\nPING\r\n".to_vec();
         let long = [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n".to_vec(), vec![b'v'; 100], b"\r\n".to_vec()];
         return vec![line, long.concat(), COMMANDS.replace('|', "\n").into_bytes()];
     }
     let (frames, mut store) = talk();
-    if let Source::File = source {
+    if let FuzzSource::File = source {
         let mut file = quipu_rdb::Writer::new(Vec::new()).expect("memory");
         store.begin_save();
         while let Some((chunk, _)) = store.save_chunk(100) {
@@ -288,7 +288,7 @@ pub fn examples(source: Source) -> Vec<Vec<u8>> {
         }
         return vec![file.finish().expect("memory")];
     }
-    if let Source::Log = source {
+    if let FuzzSource::Log = source {
         let log = frames.iter().flat_map(|frame| record(frame)).collect();
         return vec![joined(&frames), joined(&frames[..1]), log];
     }

@@ -38,7 +38,7 @@ const SHORT: usize = 256 << 10;
 const PARTS: u64 = 4;
 
 /// A job for the thread that writes the log.
-pub(crate) enum Job {
+pub(crate) enum DiskJob {
     /// Append these records. With `--fsync always`, the flag says that a client waits for the sync.
     Append(Vec<u8>, bool),
     /// Sync everything, regardless of the configuration, and confirm it.
@@ -48,16 +48,16 @@ pub(crate) enum Job {
 /// A handle to the threads.
 #[derive(Clone)]
 pub(crate) struct Disk {
-    jobs: Sender<Job>,
+    jobs: Sender<DiskJob>,
     chores: Sender<Chore>,
-    state: Arc<State>,
-    progress: watch::Receiver<Progress>,
+    state: Arc<DiskState>,
+    progress: watch::Receiver<DiskProgress>,
     fsync: Fsync,
 }
 
 /// The progress of the log, for clients that wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(crate) struct DiskProgress {
     /// The log is as durable as configured up to this position.
     pub(crate) done: u64,
     /// The log is on disk up to this position.
@@ -67,8 +67,8 @@ pub(crate) struct Progress {
 }
 
 /// The state that all threads share.
-pub(crate) struct State {
-    writer: Mutex<WalWriter<Directory>>,
+pub(crate) struct DiskState {
+    writer: Mutex<Writer<Directory>>,
     /// Positions up to which the log was handed over, written, and synced.
     sent: AtomicU64,
     written: AtomicU64,
@@ -95,14 +95,14 @@ pub(crate) struct State {
     has_problem: AtomicBool,
     /// Number of jobs that are not done, and of syncs that are running.
     pub(crate) busy: AtomicU64,
-    pub(crate) tell: watch::Sender<Progress>,
+    pub(crate) tell: watch::Sender<DiskProgress>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl State {
+impl DiskState {
     /// Calls a function with the writer, and notes the writer's progress.
     pub(crate) fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
@@ -139,8 +139,8 @@ impl Disk {
     ) -> Self {
         let ((jobs, inbox), (chores, chore)) = (channel(), channel());
         let (end, directory) = (writer.end(), writer.files().clone());
-        let (tell, progress) = watch::channel(Progress { done: end, ..Progress::default() });
-        let state = Arc::new(State::new(writer, tell));
+        let (tell, progress) = watch::channel(DiskProgress { done: end, ..DiskProgress::default() });
+        let state = Arc::new(DiskState::new(writer, tell));
         let worker = Worker::new(Arc::clone(&state), fsync);
         if let Some(problem) = problem {
             worker.set_problem(Some(problem.to_string()));
@@ -151,7 +151,7 @@ impl Disk {
         let disk = Self { jobs, chores, state, progress, fsync };
         if problem.is_some() {
             // The thread repeats what has failed.
-            disk.send(Job::Append(Vec::new(), false));
+            disk.send(DiskJob::Append(Vec::new(), false));
         }
         disk
     }
@@ -174,14 +174,14 @@ impl Disk {
                 is_quick && writer.write().is_ok()
             });
         if !is_written {
-            self.send(Job::Append(std::mem::take(records), is_urgent));
+            self.send(DiskJob::Append(std::mem::take(records), is_urgent));
         }
     }
 
     /// Syncs everything soon, regardless of the configuration.
     pub(crate) fn sync(&self) {
         // Nobody waits for the confirmation.
-        self.send(Job::Sync(channel().0));
+        self.send(DiskJob::Sync(channel().0));
     }
 
     /// Does the same, unless such a request is waiting.
@@ -194,7 +194,7 @@ impl Disk {
     /// Syncs everything, and blocks the thread until that is done or the time is over.
     pub(crate) fn wait_for_sync(&self, timeout: Duration) {
         let (done, wait) = channel();
-        self.send(Job::Sync(done));
+        self.send(DiskJob::Sync(done));
         // The sync continues after a timeout, and the replies still wait for it.
         let _ = wait.recv_timeout(timeout);
     }
@@ -209,7 +209,7 @@ impl Disk {
         self.state.errors.load(Ordering::Relaxed)
     }
 
-    fn send(&self, job: Job) {
+    fn send(&self, job: DiskJob) {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         // The thread ends only with the process.
         let _ = self.jobs.send(job);
@@ -269,14 +269,14 @@ impl Disk {
     }
 
     /// Returns the part of the log that is as durable as configured.
-    pub(crate) fn durable(&self) -> Progress {
+    pub(crate) fn durable(&self) -> DiskProgress {
         let progress = *self.progress.borrow();
         let done = if self.fsync == Fsync::Always { progress.done } else { self.written() };
-        Progress { done, ..progress }
+        DiskProgress { done, ..progress }
     }
 
     /// Returns a receiver that changes when the threads have made progress.
-    pub(crate) fn progress(&self) -> watch::Receiver<Progress> {
+    pub(crate) fn progress(&self) -> watch::Receiver<DiskProgress> {
         self.progress.clone()
     }
 
@@ -306,9 +306,9 @@ impl Disk {
     }
 }
 
-impl State {
-    fn new(writer: WalWriter<Directory>, tell: watch::Sender<Progress>) -> Self {
-        let (end, logs) = (writer.end(), writer.segments().to_vec());
+impl DiskState {
+    fn new(writer: Writer<Directory>, tell: watch::Sender<DiskProgress>) -> Self {
+        let (end, logs) = (writer.end(), writer.logs().to_vec());
         Self {
             sent: end.into(),
             written: writer.written().into(),

@@ -52,12 +52,12 @@ impl Events {
 
 /// The state of a command's keys before it runs.
 pub(crate) struct Before {
-    keys: Vec<Key>,
+    keys: Vec<KeyBefore>,
     /// True for `SET` with `KEEPTTL`.
     keeps_expiry: bool,
 }
 
-struct Key {
+struct KeyBefore {
     name: Vec<u8>,
     /// The class and name of the event that the command causes.
     event: Option<(char, &'static str)>,
@@ -82,7 +82,7 @@ impl Server {
         let mut names: Vec<_> = names.collect();
         let mut known = BTreeSet::new();
         names.retain(|name| known.insert(name.clone()));
-        let key = |(position, name): (usize, Vec<u8>)| Key {
+        let key = |(position, name): (usize, Vec<u8>)| KeyBefore {
             event: event(command, position, args),
             changes: self.site.store.watch(&name),
             was_there: self.site.store.has(&name),
@@ -100,7 +100,7 @@ impl Server {
 
     /// Publishes the events of a command that has run.
     pub(crate) fn report(&mut self, before: Before) {
-        for Key { name, event, changes, was_there, counts } in before.keys {
+        for KeyBefore { name, event, changes, was_there, counts } in before.keys {
             let is_changed = self.site.store.changes_of(&name) != changes;
             self.site.store.unwatch(&name);
             if !is_changed {
@@ -165,7 +165,7 @@ impl Server {
         }
     }
 
-    /// Publishes the events of keys that have expired since the last call, and tells clients that have snapshots. Each site does so
+    /// Publishes the events of keys that have expired since the last call, and tells clients that cache them. Each site does so
     /// for itself.
     pub(crate) fn report_expired(&mut self) {
         let now = self.site.store.now();

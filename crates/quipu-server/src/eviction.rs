@@ -37,7 +37,7 @@ pub(crate) struct Eviction {
     wake: Rc<Notify>,
     /// The time at which the operator was told that memory is full.
     told: Option<u64>,
-    /// Other threads hold snapshots of this while they free large removed content.
+    /// Other threads hold clones of this while they free large removed content.
     freeing: Arc<()>,
 }
 

@@ -5,7 +5,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::server::Server;
 
 /// The memory of the process, in bytes.
-pub(crate) struct Footprint {
+pub(crate) struct MemoryUsage {
     /// Everything that is allocated, and the part of it that counts against `maxmemory`.
     pub(crate) allocated: u64,
     pub(crate) used: u64,
@@ -22,7 +22,7 @@ pub(crate) struct Footprint {
     pub(crate) resident: u64,
 }
 
-impl Footprint {
+impl MemoryUsage {
     pub(crate) fn of(server: &Server) -> Self {
         let (allocated, used) = (allocated(server), used_memory(server));
         let clients =

@@ -39,7 +39,7 @@ impl Session {
         if self.transaction.is_running() {
             self.out.error("ERR this command runs at the home: call it without MULTI");
         } else {
-            self.ask(server, place, vec![last_snapshot(args)], None);
+            self.ask(server, place, vec![to_owned(args)], None);
         }
         true
     }
@@ -64,7 +64,7 @@ impl Session {
                     place = place.and(self.place(server, command, &args));
                     commands.push(portable(server, command, &args));
                 }
-                None if command.name() == "publish" => commands.push(last_snapshot(&args)),
+                None if command.name() == "publish" => commands.push(to_owned(&args)),
                 None => unknown = Some(command.name()),
             }
         }
@@ -142,7 +142,7 @@ fn taken_from(queue: &[(Known, Vec<Vec<u8>>)]) -> impl Iterator<Item = &[u8]> {
 
 /// Returns the arguments of a command for another site, which may not know a script by its hash.
 fn portable(server: &Server, command: &Command, args: &[&[u8]]) -> Vec<ByteBuf> {
-    let mut args = last_snapshot(args);
+    let mut args = to_owned(args);
     if let Some(name) = command.name.strip_prefix("evalsha")
         && let Some(text) = server.site.store.script_text(&args[1])
     {
@@ -151,7 +151,7 @@ fn portable(server: &Server, command: &Command, args: &[&[u8]]) -> Vec<ByteBuf> 
     args
 }
 
-pub(crate) fn last_snapshot(args: &[&[u8]]) -> Vec<ByteBuf> {
+pub(crate) fn to_owned(args: &[&[u8]]) -> Vec<ByteBuf> {
     args.iter().map(|arg| ByteBuf::from(*arg)).collect()
 }
 

@@ -9,7 +9,7 @@ use quipu_site::data_dir::Keeper;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::clock::instant;
-use crate::disk::{Job, State};
+use crate::disk::{DiskJob, DiskState};
 use crate::files::Directory;
 
 /// Interval at which the thread looks whether the log has grown.
@@ -35,8 +35,8 @@ pub(crate) enum Chore {
 
 pub(crate) struct Housekeeper {
     keeper: Keeper<Directory>,
-    state: Arc<State>,
-    log: Sender<Job>,
+    state: Arc<DiskState>,
+    log: Sender<DiskJob>,
     /// The time of the latest note, and the position up to which the log was synced at the latest look.
     noted: Instant,
     seen: u64,
@@ -48,8 +48,8 @@ impl Housekeeper {
     pub(crate) fn new(
         directory: Directory,
         snapshot: Option<u64>,
-        state: Arc<State>,
-        log: Sender<Job>,
+        state: Arc<DiskState>,
+        log: Sender<DiskJob>,
     ) -> Self {
         Self {
             keeper: Keeper::new(directory, snapshot),
@@ -119,7 +119,7 @@ impl Housekeeper {
     fn sync_log(&self) {
         let (done, wait) = channel();
         self.state.busy.fetch_add(1, Ordering::Relaxed);
-        if self.wal.send(Job::Sync(done)).is_ok() {
+        if self.log.send(DiskJob::Sync(done)).is_ok() {
             let _ = wait.recv();
         }
     }

@@ -9,7 +9,7 @@ use quipu_store::{DATABASES, Output};
 use crate::buffers::Buffer;
 use crate::clock::steady;
 use crate::commands::redirect;
-use crate::footprint::{Footprint, of_machine};
+use crate::footprint::{MemoryUsage, of_machine};
 use crate::moving::Following;
 use crate::ranges::listed;
 use crate::resp::Writer;
@@ -145,7 +145,7 @@ fn clients(server: &Server, text: &mut String) -> std::fmt::Result {
 }
 
 fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
-    let memory = Footprint::of(server);
+    let memory = MemoryUsage::of(server);
     size(text, "used_memory", memory.used)?;
     size(text, "used_memory_rss", memory.resident)?;
     size(text, "used_memory_peak", memory.peak)?;

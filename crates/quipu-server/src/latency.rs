@@ -45,12 +45,12 @@ const EVENTS: [(&str, &str); 5] = [
 pub(crate) struct Latency {
     /// 0 switches the monitor off.
     pub(crate) threshold: u64,
-    events: SmallMap<&'static str, Event>,
+    events: SmallMap<&'static str, LatencyEvent>,
 }
 
 /// The samples of one event: the time in seconds, and the longest duration within that second in milliseconds.
 #[derive(Default)]
-pub(crate) struct Event {
+pub(crate) struct LatencyEvent {
     pub(crate) samples: VecDeque<(u64, u64)>,
     pub(crate) longest: u64,
 }
@@ -67,7 +67,7 @@ impl Latency {
         if !self.is_on() || millis < self.threshold {
             return;
         }
-        let event = self.events.get_or_insert_with(event, Event::default);
+        let event = self.events.get_or_insert_with(event, LatencyEvent::default);
         event.longest = event.longest.max(millis);
         match event.samples.back_mut() {
             Some((second, longest)) if *second == now / 1000 => *longest = millis.max(*longest),
@@ -78,11 +78,11 @@ impl Latency {
         }
     }
 
-    pub(crate) fn events(&self) -> impl ExactSizeIterator<Item = (&'static str, &Event)> {
+    pub(crate) fn events(&self) -> impl ExactSizeIterator<Item = (&'static str, &LatencyEvent)> {
         self.events.iter().map(|(name, event)| (*name, event))
     }
 
-    pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &Event)> {
+    pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &LatencyEvent)> {
         self.events().find(|(event, _)| name.eq_ignore_ascii_case(event.as_bytes()))
     }
 
@@ -120,7 +120,7 @@ impl Latency {
     }
 }
 
-impl Event {
+impl LatencyEvent {
     /// Draws the latest samples, with their age below. `now` is the time in seconds.
     pub(crate) fn graph(&self, name: &str, now: u64) -> Result<String, fmt::Error> {
         let samples: Vec<_> =

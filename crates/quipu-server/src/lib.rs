@@ -152,7 +152,7 @@ use server::Server;
 use shard::Handle;
 pub use shared_log::SharedLog;
 use tasks::{essential, spawn};
-pub use tls::{Need, Tls, connect, unreadable};
+pub use tls::{Tls, TlsRule, connect, unreadable};
 
 /// Interval of the periodic work.
 const TICK: Duration = Duration::from_millis(100);

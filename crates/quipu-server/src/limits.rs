@@ -34,7 +34,7 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
 
 impl Client {
     /// Counts a command. Returns the error if the client has sent more than `most` in this second. `now` is in milliseconds.
-    pub(crate) fn refuse_haste(&self, most: u64, now: u64) -> Option<String> {
+    pub(crate) fn check_rate(&self, most: u64, now: u64) -> Option<String> {
         let (second, commands) = self.pace.get();
         let commands = if second == now / 1000 { commands + 1 } else { 1 };
         self.pace.set((now / 1000, commands));
@@ -72,7 +72,7 @@ impl Server {
 }
 
 /// Enables TCP keepalive, which ends a connection whose other end has disappeared. It begins after `seconds`, unless that is 0.
-pub(crate) fn notice_absence(socket: &TcpStream, seconds: u16) -> io::Result<()> {
+pub(crate) fn set_keepalive(socket: &TcpStream, seconds: u16) -> io::Result<()> {
     if seconds == 0 {
         return Ok(());
     }
@@ -107,7 +107,7 @@ mod tests {
     async fn the_system_looks_for_clients_that_are_gone() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        notice_absence(&socket, 300).unwrap();
+        set_keepalive(&socket, 300).unwrap();
         assert!(socket_keepalive(&socket).unwrap());
         assert_eq!(tcp_keepidle(&socket).unwrap(), Duration::from_mins(5));
     }

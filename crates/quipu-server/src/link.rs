@@ -44,9 +44,9 @@ use crate::script;
 use crate::shard::Handle;
 use crate::shared_log::{self, SharedLog};
 use crate::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
-use crate::tls::{Need, name_of};
-use crate::transfer::{SILENCE, frame, patiently, receive, send};
-use traffic::{Batch, read_all, write_all};
+use crate::tls::{TlsRule, name_of};
+use crate::transfer::{SILENCE, frame, receive, send, with_timeout};
+use traffic::{WriteBatch, read_all, write_all};
 
 pub(crate) use feed::Feed;
 pub(crate) use fuzzing::feed_signals;
@@ -64,14 +64,14 @@ const REPORT_EVERY: Duration = Duration::from_millis(100);
 
 /// The way of a link.
 #[derive(Clone, Copy)]
-pub(crate) enum Way {
+pub(crate) enum Transport {
     /// A connection between the sites, which may be encrypted.
     Socket(Option<TlsSession>),
     /// The connections of both sites to the engine of the shared log. They are as safe as the operator has made them.
     Log,
 }
 
-impl Way {
+impl Transport {
     const fn has_certificate(self) -> bool {
         match self {
             Self::Socket(Some(session)) => session.has_certificate,
@@ -98,7 +98,7 @@ pub(crate) async fn accept(
     server: Rc<Handle>,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    way: Way,
+    way: Transport,
     hello: Vec<u8>,
 ) -> io::Result<()> {
     let _connection = Rc::clone(&server.borrow().connections);
@@ -110,7 +110,7 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    if server.borrow().config.tls.cluster == Need::Yes && !way.has_certificate() {
+    if server.borrow().config.tls.cluster == TlsRule::Yes && !way.has_certificate() {
         let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
         server.borrow_mut().logger.link_state(&theirs.site, problem);
         return Err(io::ErrorKind::PermissionDenied.into());
@@ -135,7 +135,7 @@ async fn dial(server: Rc<Handle>, address: &str) -> io::Result<()> {
     let on_log = SharedLog::parse(address);
     if let Some((site, _)) = on_log.filter(|_| server.borrow().config.log.is_some()) {
         let (reader, writer) = shared_log::dial(&server, site, ours.encode()).await?;
-        return greet(server, address, (reader, writer), Way::Log, &ours).await;
+        return greet(server, address, (reader, writer), Transport::Log, &ours).await;
     }
     let (reader, mut writer) = connect(&server, on_log.map_or(address, |(_, direct)| direct)).await?;
     let mut command = Writer::default();
@@ -144,7 +144,7 @@ async fn dial(server: Rc<Handle>, address: &str) -> io::Result<()> {
     command.bulk(&ours.encode());
     writer.write_all(&command.bytes).await?;
     writer.flush().await?;
-    let way = Way::Socket(reader.session().copied());
+    let way = Transport::Socket(reader.session().copied());
     greet(server, address, (reader, writer), way, &ours).await
 }
 
@@ -153,7 +153,7 @@ async fn greet(
     server: Rc<Handle>,
     address: &str,
     (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-    way: Way,
+    way: Transport,
     ours: &Hello,
 ) -> io::Result<()> {
     let _connection = Rc::clone(&server.borrow().connections);
@@ -189,15 +189,15 @@ pub(crate) async fn connect(server: &Rc<Handle>, address: &str) -> io::Result<(R
         (server.keys.connector.clone(), server.config.tls.cluster)
     };
     let begin = async || {
-        let socket = patiently(TcpStream::connect(address)).await?;
+        let socket = with_timeout(TcpStream::connect(address)).await?;
         socket.set_nodelay(true)?;
         io::Result::Ok(socket)
     };
     let socket = begin().await?;
     let Some(connector) = connector else { return Ok(plain(socket)) };
-    match patiently(connector.connect(name_of(address), socket)).await {
+    match with_timeout(connector.connect(name_of(address), socket)).await {
         Ok(stream) => encrypted(stream.into()),
-        Err(_) if rule == Need::Optional => Ok(plain(begin().await?)),
+        Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
         Err(error) => Err(io::Error::new(error.kind(), format!("no TLS: {error}"))),
     }
 }
@@ -221,17 +221,17 @@ async fn run(
     server: &Rc<Handle>,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    way: Way,
+    way: Transport,
     theirs: &Hello,
 ) {
     let (name, begin) = (NodeName::new(&theirs.site), instant());
     let mut linked = server.borrow_mut().site.link(theirs);
-    if linked.is_err() && matches!(way, Way::Log) {
+    if linked.is_err() && matches!(way, Transport::Log) {
         // The link of an earlier process that was killed ends with the next report to it.
         sleep(3 * REPORT_EVERY).await;
         linked = server.borrow_mut().site.link(theirs);
     }
-    let mut batch = Batch::default();
+    let mut batch = WriteBatch::default();
     let result = match linked {
         Ok(false) => return,
         Ok(true) => {
@@ -271,7 +271,7 @@ async fn run(
             copy(&mut reader, &mut sink()).await
         };
         // The reason was reported here, whether or not it arrives there.
-        let _ = patiently(farewell).await;
+        let _ = with_timeout(farewell).await;
     }
 }
 

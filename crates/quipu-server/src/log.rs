@@ -88,7 +88,7 @@ impl FileWal {
         }
     }
 
-    /// Returns the memory that frames take, in bytes. The disk's thread has another snapshot of what is not synced yet.
+    /// Returns the memory that frames take, in bytes. The disk's thread has another copy of what is not synced yet.
     pub(crate) fn memory(&self) -> usize {
         let unsynced = self.end.saturating_sub(self.disk.synced()).max(self.disk.memory());
         let unsynced = usize::try_from(unsynced).unwrap_or(0);

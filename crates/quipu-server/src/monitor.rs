@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::rc::Rc;
 
-use crate::channels::Message;
+use crate::channels::Push;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -26,7 +26,7 @@ pub(crate) fn show_from(server: &mut Server, database: usize, source: &dyn Displ
     }
     line.push_str("\r\n");
     let line: Rc<[u8]> = line.into_bytes().into();
-    server.monitors.retain(|monitor| monitor.send(Message::Line(Rc::clone(&line))));
+    server.monitors.retain(|monitor| monitor.send(Push::Line(Rc::clone(&line))));
 }
 
 /// Returns the position of the first argument that may be a password.

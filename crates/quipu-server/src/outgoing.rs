@@ -11,7 +11,7 @@ use quipu_site::Wal;
 use tokio::sync::Notify;
 
 use crate::buffers::Buffer;
-use crate::channels::{Message, Outbox};
+use crate::channels::{Outbox, Push};
 use crate::config::Fsync;
 use crate::server::Server;
 use crate::stream::WriteEnd;
@@ -140,7 +140,7 @@ impl Outgoing {
         // After an error the connection's task finds the same one.
         if self.send().is_err() || !self.is_done() {
             // The receiver is gone if the connection has ended.
-            let _ = self.outbox.messages.send(Message::Rest);
+            let _ = self.outbox.messages.send(Push::Rest);
         }
         self.released.notify_one();
     }

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::StartError;
 use crate::acl::Acl;
 use crate::buffers::{Budget, Buffers};
-use crate::channels::{Channels, Message, Outbox};
+use crate::channels::{Channels, Outbox, Push};
 use crate::clock::{self, now};
 use crate::commands::SlowLog;
 use crate::config::Config;
@@ -29,9 +29,9 @@ use crate::ranges::Ranges;
 use crate::script::Running;
 use crate::shard::Shard;
 use crate::stats::Stats;
-use crate::tls::Keys;
+use crate::tls::Certificates;
 use crate::tracking::Tracking;
-use crate::usage::Usage;
+use crate::usage::CommandStats;
 
 /// The state that all connections share. Only one thread uses it.
 pub(crate) struct Server {
@@ -46,7 +46,7 @@ pub(crate) struct Server {
     /// The ranges over which the keys are spread, if they are.
     pub(crate) ranges: Option<Ranges>,
     pub(crate) acl: Acl,
-    pub(crate) keys: Keys,
+    pub(crate) keys: Certificates,
     /// True if the port answers scrapers on other machines.
     pub(crate) has_open_metrics: bool,
     pub(crate) channels: Channels,
@@ -77,7 +77,7 @@ pub(crate) struct Server {
     /// Changed settings that have no effect.
     pub(crate) tuning: BTreeMap<String, String>,
     pub(crate) stats: Stats,
-    pub(crate) usage: Usage,
+    pub(crate) usage: CommandStats,
     pub(crate) latency: Latency,
     /// The memory that was allocated before the content was read.
     pub(crate) startup: u64,
@@ -121,7 +121,7 @@ pub(crate) struct Client {
     /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
     pub(crate) idle_seconds: Cell<Option<u32>>,
     /// The queue of messages to the client, once it is served.
-    pub(crate) messages: OnceCell<UnboundedSender<Message>>,
+    pub(crate) messages: OnceCell<UnboundedSender<Push>>,
     pub(crate) state: Cell<ClientState>,
     pub(crate) block: Cell<Block>,
     /// The range and the end of its log when the latest result arrived, until the reply is handed over.
@@ -176,7 +176,7 @@ impl Server {
             port,
             ranges,
             acl: Acl::default(),
-            keys: Keys::default(),
+            keys: Certificates::default(),
             has_open_metrics: false,
             channels: Channels::default(),
             congestion: Congestion::default(),
@@ -197,7 +197,7 @@ impl Server {
             changed_settings: BTreeSet::new(),
             tuning: BTreeMap::new(),
             stats: Stats::default(),
-            usage: Usage::default(),
+            usage: CommandStats::default(),
             latency: Latency::default(),
             startup: 0,
             stop: Rc::new(Notify::new()),

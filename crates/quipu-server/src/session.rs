@@ -8,7 +8,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::acl::{DEFAULT, Occasion};
 use crate::buffers::Buffer;
-use crate::channels::{Message, Outbox, Subscriptions};
+use crate::channels::{Outbox, Push, Subscriptions};
 use crate::commands::{self, Known, Transaction};
 use crate::ranges::Touched;
 use crate::resp::Writer;
@@ -58,7 +58,7 @@ pub(crate) struct Session {
     pub(crate) subscriptions: Subscriptions,
     pub(crate) outbox: Outbox,
     /// The messages that the outbox receives.
-    pub(crate) messages: UnboundedReceiver<Message>,
+    pub(crate) messages: UnboundedReceiver<Push>,
     pub(crate) after: After,
     pub(crate) silence: Silence,
     /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
@@ -87,7 +87,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn new(
         outbox: Outbox,
-        messages: UnboundedReceiver<Message>,
+        messages: UnboundedReceiver<Push>,
         is_authorized: bool,
         range: u16,
     ) -> Self {
@@ -142,7 +142,7 @@ impl Session {
         }
         let max = server.config.max_commands;
         if max > 0
-            && let Some(problem) = self.client.refuse_haste(max, server.site.store.now())
+            && let Some(problem) = self.client.check_rate(max, server.site.store.now())
         {
             self.refuse(server, command, &problem);
         } else if let Err(problem) = self.check(server, command, args) {

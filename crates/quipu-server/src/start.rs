@@ -54,8 +54,8 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, logger: Logger) -> Re
     let is_new = content.store.version() == VersionVector::default();
     let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
     // Sites can have joined since the backup.
-    let is_snapshot = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
-    let leaves = config.alone && (is_snapshot || machine.members().len() > 1);
+    let is_restored = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
+    let leaves = config.alone && (is_restored || machine.members().len() > 1);
     if leaves {
         machine.leave(fastrand::u64(1..));
     }

@@ -1,6 +1,6 @@
 //! The event loop and its tasks.
 //!
-//! Tokio's code for a task is compiled again for each type of future, at about 10 kB a snapshot. Boxed futures share one snapshot.
+//! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures share one copy.
 //! The tasks on the path of a client's command are spawned without a box.
 
 use std::future::poll_fn;

@@ -48,14 +48,14 @@ pub struct Tls {
     /// The authorities whose certificates are accepted.
     pub ca_cert_file: Option<PathBuf>,
     /// The rule for certificates of clients. `None` requires them if there is a file of authorities.
-    pub auth_clients: Option<Need>,
+    pub auth_clients: Option<TlsRule>,
     /// The rule for encrypted links to other sites.
-    pub cluster: Need,
+    pub cluster: TlsRule,
 }
 
 /// The certificates as connections need them.
 #[derive(Clone, Default)]
-pub(crate) struct Keys {
+pub(crate) struct Certificates {
     /// Accepts encrypted connections, if there is a certificate.
     pub(crate) acceptor: Option<TlsAcceptor>,
     /// Makes encrypted links to other sites, if they are wanted.
@@ -64,7 +64,7 @@ pub(crate) struct Keys {
 
 /// A rule for certificates of clients, or for encrypted links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Need {
+pub enum TlsRule {
     /// The other end needs it.
     Yes,
     /// It is not used.
@@ -74,7 +74,7 @@ pub enum Need {
     Optional,
 }
 
-impl Need {
+impl TlsRule {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Yes => "yes",
@@ -84,7 +84,7 @@ impl Need {
     }
 }
 
-impl FromStr for Need {
+impl FromStr for TlsRule {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
@@ -96,20 +96,22 @@ impl FromStr for Need {
 
 impl Tls {
     /// Returns the rule for certificates of clients.
-    pub fn auth_clients(&self) -> Need {
-        self.auth_clients.unwrap_or(if self.ca_cert_file.is_some() { Need::Yes } else { Need::No })
+    pub fn auth_clients(&self) -> TlsRule {
+        self.auth_clients.unwrap_or(if self.ca_cert_file.is_some() { TlsRule::Yes } else { TlsRule::No })
     }
 
     /// Reads the files.
-    pub(crate) fn load(&self) -> Result<Keys, String> {
+    pub(crate) fn load(&self) -> Result<Certificates, String> {
         let (cert_file, key_file) = match (&self.cert_file, &self.key_file) {
             (Some(cert), Some(key)) => (cert, key),
-            (None, None) if self.port.is_none() && self.cluster == Need::No => return Ok(Keys::default()),
+            (None, None) if self.port.is_none() && self.cluster == TlsRule::No => {
+                return Ok(Certificates::default());
+            }
             _ => return Err("TLS needs --tls-cert-file and --tls-key-file".to_owned()),
         };
         let acceptor = Some(Arc::new(self.server_config(cert_file, key_file)?).into());
         let connector = match (self.cluster, &self.ca_cert_file) {
-            (Need::No, _) => None,
+            (TlsRule::No, _) => None,
             (_, None) => return Err("--tls-cluster needs --tls-ca-cert-file".to_owned()),
             (_, Some(file)) => {
                 let mut config = client_config(file, Some((cert_file, key_file)))?;
@@ -118,7 +120,7 @@ impl Tls {
                 Some(Arc::new(config).into())
             }
         };
-        Ok(Keys { acceptor, connector })
+        Ok(Certificates { acceptor, connector })
     }
 
     fn server_config(&self, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, String> {
@@ -127,11 +129,11 @@ impl Tls {
             .map_err(|error| error.to_string())?;
         let rule = match self.auth_clients() {
             // Sites have certificates, although clients need none.
-            Need::No if self.cluster != Need::No => Need::Optional,
+            TlsRule::No if self.cluster != TlsRule::No => TlsRule::Optional,
             rule => rule,
         };
         let builder = match (rule, &self.ca_cert_file) {
-            (Need::No, _) => builder.with_no_client_auth(),
+            (TlsRule::No, _) => builder.with_no_client_auth(),
             (_, None) => {
                 return Err(
                     "client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned()
@@ -139,7 +141,7 @@ impl Tls {
             }
             (rule, Some(file)) => {
                 let verifier = WebPkiClientVerifier::builder_with_provider(authorities(file)?, provider());
-                let verifier = if rule == Need::Yes { verifier } else { verifier.allow_unauthenticated() };
+                let verifier = if rule == TlsRule::Yes { verifier } else { verifier.allow_unauthenticated() };
                 builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(file, error))?)
             }
         };

@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING`: messages about changed keys, for clients that keep snapshots of what they have read.
+//! `CLIENT TRACKING`: messages about changed keys, for clients that cache what they have read.
 //!
 //! The store reports the changes. Those of other sites arrive there, too.
 
@@ -8,7 +8,7 @@ use std::rc::Rc;
 use quipu_store::{Command, Stale};
 
 use crate::buffers::Buffer;
-use crate::channels::Message;
+use crate::channels::Push;
 use crate::commands::keys_of;
 use crate::server::Server;
 
@@ -162,7 +162,7 @@ impl Server {
         }
     }
 
-    /// Tells the clients which of their snapshots are out of date. `author` is the client that has made the latest changes.
+    /// Tells the clients which of their cached keys are out of date. `author` is the client that has made the latest changes.
     #[inline]
     pub(crate) fn tell_stale(&mut self, author: Option<u64>) {
         if self.tracking.is_on()
@@ -172,7 +172,7 @@ impl Server {
         }
     }
 
-    /// Tells all clients that their snapshots are out of date, because this server hears no more about some keys.
+    /// Tells all clients that their cached keys are out of date, because this server hears no more about some keys.
     pub(crate) fn tell_all_stale(&mut self) {
         self.tell_readers(Stale { all: true, ..Stale::default() }, None);
     }
@@ -234,10 +234,10 @@ impl Server {
         let outbox = |client: u64| self.clients.get(&client)?.outbox();
         // A client that reads too slowly is disconnected.
         if let Some(outbox) = outbox(mode.redirect.unwrap_or(client)) {
-            outbox.send(Message::Stale { keys, is_redirected: mode.redirect.is_some() });
+            outbox.send(Push::Stale { keys, is_redirected: mode.redirect.is_some() });
         } else if let (Some(redirect), Some(outbox)) = (mode.redirect, outbox(client)) {
             mode.is_broken = true;
-            outbox.send(Message::NoRedirect(redirect));
+            outbox.send(Push::NoRedirect(redirect));
         }
     }
 }

@@ -58,7 +58,7 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
     let mut content = Vec::with_capacity(length.min(FIRST));
     let mut rest = reader.take(length as u64);
     while content.len() < length {
-        if patiently(rest.read_buf(&mut content)).await? == 0 {
+        if with_timeout(rest.read_buf(&mut content)).await? == 0 {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"));
         }
     }
@@ -66,7 +66,7 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
 }
 
 /// Limits the time of one step, such as a connection attempt or the arrival of the next byte.
-pub(crate) async fn patiently<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(SILENCE, step).await.unwrap_or_else(|_| {
         let problem = format!("no answer for {} seconds", SILENCE.as_secs());
         Err(io::Error::new(io::ErrorKind::TimedOut, problem))

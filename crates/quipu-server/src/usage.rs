@@ -31,7 +31,7 @@ impl Default for Durations {
 
 /// The calls of all commands since the start, or since `CONFIG RESETSTAT`.
 #[derive(Default)]
-pub(crate) struct Usage {
+pub(crate) struct CommandStats {
     pub(crate) durations: Durations,
     calls: u64,
     /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
@@ -56,7 +56,7 @@ pub(crate) struct Calls {
     durations: [u32; 256],
 }
 
-impl Usage {
+impl CommandStats {
     /// Begins to count anew.
     pub(crate) fn reset(&mut self) {
         *self = Self { durations: std::mem::take(&mut self.durations), ..Self::default() };
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn commands_show_calls_times_and_errors() {
-        let (mut usage, get) = (Usage::default(), Known::find(&[b"GET"]).unwrap());
+        let (mut usage, get) = (CommandStats::default(), Known::find(&[b"GET"]).unwrap());
         for micros in 1..=1000 {
             usage.count(get);
             usage.time(get, Duration::from_micros(micros));

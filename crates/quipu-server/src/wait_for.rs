@@ -6,7 +6,7 @@ use quipu_crdt::VersionVector;
 use quipu_site::Outcome;
 use quipu_store::Output;
 
-use crate::moving::Progress;
+use crate::moving::FollowProgress;
 use crate::resp::Writer;
 use crate::server::Server;
 
@@ -26,7 +26,7 @@ pub(crate) enum WaitFor {
     /// The same for a client that gets the file.
     Sent(u64),
     /// This site no longer follows a Redis.
-    Independent(Arc<Progress>),
+    Independent(Arc<FollowProgress>),
 }
 
 impl WaitFor {

@@ -81,7 +81,7 @@ static PLACES: LazyLock<Vec<usize>> = LazyLock::new(|| {
     all.into_iter().map(|(_, place)| place.unwrap_or_default()).collect()
 });
 
-/// Reads a line such as `snapshot r,w keyspace write`.
+/// Reads a line such as `copy r,w keyspace write`.
 fn parse(line: &'static str) -> Entry {
     let mut args = line.split(' ');
     let (name, keys) = (args.next().unwrap_or_default(), args.next().unwrap_or_default());

@@ -10,7 +10,7 @@ use crate::info;
 use crate::server::{Block, Client, Server};
 use crate::session::{After, Session, Silence};
 
-/// The maximum length of the name of a client or its library. The slow log and the ACL log keep snapshots.
+/// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.
 const MAX_NAME: usize = 4096;
 
 /// Returns the error reply if a name is invalid. `what` is the subject of the error.
@@ -141,10 +141,10 @@ pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// `CLIENT LIST [TYPE type | ID id ...]`.
 pub(super) fn list(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let mut filter = Filter::default();
+    let mut filter = ClientFilter::default();
     match arguments {
         [] => {}
-        [option, kind] if is(option, "type") => match Kind::parse(kind) {
+        [option, kind] if is(option, "type") => match ClientKind::parse(kind) {
             Ok(kind) => filter.kind = Some(kind),
             Err(problem) => return session.out.error(&problem),
         },
@@ -166,9 +166,9 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, arguments: &[&[u8
     let is_old_form = arguments.len() == 1;
     let filter = if is_old_form {
         let address = Some(String::from_utf8_lossy(arguments[0]).into_owned());
-        Ok(Filter { address, ..Filter::default() })
+        Ok(ClientFilter { address, ..ClientFilter::default() })
     } else {
-        Filter::parse(server, arguments, session.client.id)
+        ClientFilter::parse(server, arguments, session.client.id)
     };
     let filter = match filter {
         Ok(filter) => filter,
@@ -194,14 +194,14 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, arguments: &[&[u8
 
 /// The types of clients in Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum ClientKind {
     Normal,
     Subscriber,
     /// Matches no client, because sites are linked in another way.
     Replication,
 }
 
-impl Kind {
+impl ClientKind {
     fn parse(name: &[u8]) -> Result<Self, String> {
         match () {
             () if is(name, "normal") => Ok(Self::Normal),
@@ -214,9 +214,9 @@ impl Kind {
 
 /// A filter for clients. A field that is `None` matches all.
 #[derive(Default)]
-struct Filter {
+struct ClientFilter {
     ids: Option<Vec<u64>>,
-    kind: Option<Kind>,
+    kind: Option<ClientKind>,
     address: Option<String>,
     local: Option<String>,
     user: Option<String>,
@@ -224,7 +224,7 @@ struct Filter {
     spared: Option<u64>,
 }
 
-impl Filter {
+impl ClientFilter {
     fn parse(server: &Server, arguments: &[&[u8]], me: u64) -> Result<Self, String> {
         let mut filter = Self { spared: Some(me), ..Self::default() };
         let (options, []) = arguments.as_chunks::<2>() else { return Err(SYNTAX.to_owned()) };
@@ -235,7 +235,7 @@ impl Filter {
                     let id = integer(value).filter(|id| *id > 0).and_then(|id| id.try_into().ok());
                     filter.ids = Some(vec![id.ok_or("ERR client-id should be greater than 0")?]);
                 }
-                () if is(option, "type") => filter.kind = Some(Kind::parse(value)?),
+                () if is(option, "type") => filter.kind = Some(ClientKind::parse(value)?),
                 () if is(option, "addr") => filter.address = Some(text),
                 () if is(option, "laddr") => filter.local = Some(text),
                 () if is(option, "user") && server.acl.users.get(&text).is_none() => {
@@ -252,7 +252,7 @@ impl Filter {
 
     fn fits(&self, client: &Client) -> bool {
         let state = client.state.get();
-        let kind = if state.names + state.patterns > 0 { Kind::Subscriber } else { Kind::Normal };
+        let kind = if state.names + state.patterns > 0 { ClientKind::Subscriber } else { ClientKind::Normal };
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.kind.is_none_or(|wanted| wanted == kind)
             && self.address.as_ref().is_none_or(|address| *address == client.address)

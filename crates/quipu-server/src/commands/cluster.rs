@@ -54,20 +54,20 @@ pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 }
 
 /// A server, with the ranges for which clients use it. One that is only a reserve has the id of another server instead.
-struct Entry {
+struct NodeEntry {
     node: Node,
     ranges: Vec<Range>,
     instead_of: String,
 }
 
 /// Returns each server once.
-fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = Vec::new();
+fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
+    let mut entries: Vec<NodeEntry> = Vec::new();
     for (range, nodes) in ranges {
         let first = nodes.first().map(|node| node.id.clone()).unwrap_or_default();
         for node in nodes {
             let at = entries.iter().position(|entry| entry.node.id == node.id).unwrap_or_else(|| {
-                entries.push(Entry { node, ranges: Vec::new(), instead_of: first.clone() });
+                entries.push(NodeEntry { node, ranges: Vec::new(), instead_of: first.clone() });
                 entries.len() - 1
             });
             if entries[at].node.id == first {
@@ -85,7 +85,7 @@ pub(super) fn shards(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         by_server(ranges).into_iter().partition(|entry| !entry.ranges.is_empty());
     let out = &mut session.out;
     out.array(used.len());
-    for Entry { node, ranges, .. } in used {
+    for NodeEntry { node, ranges, .. } in used {
         out.map(2);
         out.bulk(b"slots");
         out.array(2 * ranges.len());
@@ -124,7 +124,7 @@ fn describe(out: &mut dyn Output, node: &Node, role: &str) {
 pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let Some(ranges) = nodes(server, session) else { return };
     let mut text = String::new();
-    for Entry { node: Node { host, port, id, is_me }, ranges, instead_of } in by_server(ranges) {
+    for NodeEntry { node: Node { host, port, id, is_me }, ranges, instead_of } in by_server(ranges) {
         let me = if is_me { "myself," } else { "" };
         let role = if ranges.is_empty() { format!("slave {instead_of}") } else { "master -".to_owned() };
         // Writing to a string does not fail.

@@ -3,7 +3,7 @@
 use quipu_store::Output;
 
 use super::count;
-use crate::latency::Event;
+use crate::latency::LatencyEvent;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -15,7 +15,7 @@ fn integer(value: u64) -> i64 {
 pub(super) fn latest(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let events = server.latency.events();
     session.out.array(events.len());
-    for (name, Event { samples, longest }) in events {
+    for (name, LatencyEvent { samples, longest }) in events {
         let (second, millis) = samples.back().copied().unwrap_or_default();
         session.out.array(4);
         session.out.bulk(name.as_bytes());

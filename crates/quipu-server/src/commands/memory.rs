@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use quipu_store::{DATABASES, Output};
 
-use crate::footprint::Footprint;
+use crate::footprint::MemoryUsage;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -16,7 +16,7 @@ const EXPIRY: usize = 20;
 const SMALL: u64 = 5 << 20;
 
 pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let memory = Footprint::of(server);
+    let memory = MemoryUsage::of(server);
     let (keys, out) = (server.site.store.len() as u64, &mut session.out);
     let databases: Vec<_> =
         (0..DATABASES).map(|database| (database, server.site.store.keys_in(database))).collect();
@@ -65,7 +65,7 @@ pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Explains what takes more memory than it should.
 pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (memory, store) = (Footprint::of(server), &server.site.store);
+    let (memory, store) = (MemoryUsage::of(server), &server.site.store);
     let (clients, limit) = (server.clients.len().max(1) as u64, server.config.max_memory);
     let gone = store.remembered().saturating_sub(store.len());
     let away = server.site.peers().filter(|(_, peer)| !peer.is_linked()).count();

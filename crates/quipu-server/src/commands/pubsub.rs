@@ -3,7 +3,7 @@
 use quipu_store::Output;
 
 use super::count;
-use crate::channels::Message;
+use crate::channels::Push;
 use crate::server::Server;
 use crate::session::Session;
 
@@ -113,18 +113,18 @@ impl Session {
     }
 
     /// Writes a message that is not a reply.
-    pub(crate) fn deliver(&mut self, message: &Message) {
+    pub(crate) fn deliver(&mut self, message: &Push) {
         self.client.waiting.update(|waiting| waiting - message.size());
         match message {
-            Message::Line(line) => self.out.bytes.extend_from_slice(line),
-            Message::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),
-            Message::NoRedirect(client) if self.out.is_resp3 => {
+            Push::Line(line) => self.out.bytes.extend_from_slice(line),
+            Push::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),
+            Push::NoRedirect(client) if self.out.is_resp3 => {
                 self.out.push(2);
                 self.out.bulk(b"tracking-redir-broken");
                 self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
             }
-            Message::NoRedirect(_) | Message::Rest => {}
-            Message::Published { pattern, channel, payload } => {
+            Push::NoRedirect(_) | Push::Rest => {}
+            Push::Published { pattern, channel, payload } => {
                 self.out.push(if pattern.is_some() { 4 } else { 3 });
                 self.out.bulk(if pattern.is_some() { b"pmessage" } else { b"message" });
                 if let Some(pattern) = pattern {

@@ -23,10 +23,10 @@ pub(crate) struct SlowLog {
     pub(crate) slower_than: i64,
     pub(crate) longest: usize,
     next: i64,
-    entries: VecDeque<Entry>,
+    entries: VecDeque<SlowEntry>,
 }
 
-struct Entry {
+struct SlowEntry {
     id: i64,
     seconds: u64,
     micros: u128,
@@ -53,7 +53,7 @@ impl SlowLog {
         if self.slower_than < 0 || micros < u128::from(self.slower_than.unsigned_abs()) {
             return;
         }
-        self.entries.push_front(Entry {
+        self.entries.push_front(SlowEntry {
             id: self.next,
             seconds: now / 1000,
             micros,

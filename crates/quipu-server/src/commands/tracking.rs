@@ -15,7 +15,7 @@ const OTHER_SCOPE: &str =
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
 pub(super) fn tracking(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let client = session.client.id;
-    let result = Options::parse(server, &arguments[1..]).and_then(|options| match arguments[0] {
+    let result = TrackingOptions::parse(server, &arguments[1..]).and_then(|options| match arguments[0] {
         arg if is(arg, "on") => {
             let mode = options.mode(server.tracking.clients.get(&client))?;
             server.begin_tracking(client, mode);
@@ -35,7 +35,7 @@ pub(super) fn tracking(server: &mut Server, session: &mut Session, arguments: &[
 
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
-struct Options {
+struct TrackingOptions {
     redirect: Option<u64>,
     prefixes: Vec<Vec<u8>>,
     broadcasts: bool,
@@ -44,7 +44,7 @@ struct Options {
     skips_own: bool,
 }
 
-impl Options {
+impl TrackingOptions {
     fn parse(server: &Server, mut args: &[&[u8]]) -> Result<Self, String> {
         let mut options = Self::default();
         while let Some((option, rest)) = args.split_first() {

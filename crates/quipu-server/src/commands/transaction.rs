@@ -14,7 +14,7 @@ use crate::session::Session;
 /// A client's transaction, and the keys that it watches.
 #[derive(Default)]
 pub(crate) struct Transaction {
-    stage: Stage,
+    stage: TransactionStage,
     /// True if a command could not be queued.
     is_broken: bool,
     watched: Vec<Watched>,
@@ -35,7 +35,7 @@ const MAX_EXCESS: u64 = 128 << 20;
 const OVERHEAD: usize = 48;
 
 #[derive(Default)]
-enum Stage {
+enum TransactionStage {
     #[default]
     None,
     /// After `MULTI`: the commands so far.
@@ -54,24 +54,24 @@ struct Watched {
 impl Transaction {
     /// Returns true between `MULTI` and `EXEC`.
     pub(crate) const fn is_open(&self) -> bool {
-        matches!(self.stage, Stage::Queueing(_))
+        matches!(self.stage, TransactionStage::Queueing(_))
     }
 
     pub(crate) const fn is_running(&self) -> bool {
-        matches!(self.stage, Stage::Running)
+        matches!(self.stage, TransactionStage::Running)
     }
 
     /// Returns the number of queued commands, if a transaction is open.
     pub(crate) fn queued(&self) -> Option<usize> {
         match &self.stage {
-            Stage::Queueing(queue) => Some(queue.len()),
+            TransactionStage::Queueing(queue) => Some(queue.len()),
             _ => None,
         }
     }
 
     /// Returns the queued commands.
     pub(crate) fn commands(&self) -> std::slice::Iter<'_, (Known, Vec<Vec<u8>>)> {
-        if let Stage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
+        if let TransactionStage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
     }
 
     /// Makes `EXEC` fail, if a transaction is open.
@@ -81,12 +81,12 @@ impl Transaction {
 
     /// Returns true if a queued command can change something.
     pub(crate) fn may_write(&self) -> bool {
-        matches!(&self.stage, Stage::Queueing(queue) if queue.iter().any(|(command, _)| command.may_write()))
+        matches!(&self.stage, TransactionStage::Queueing(queue) if queue.iter().any(|(command, _)| command.may_write()))
     }
 
     /// Adds a command to the queue, or returns the error reply.
     pub(crate) fn push(&mut self, command: Known, args: &[&[u8]]) -> Result<(), &'static str> {
-        let Stage::Queueing(queue) = &mut self.stage else { return Ok(()) };
+        let TransactionStage::Queueing(queue) = &mut self.stage else { return Ok(()) };
         if !queue.is_empty() && begins_batch(args) {
             return Err("ERR QUIPU.FROM must be the first command of its transaction");
         }
@@ -140,7 +140,7 @@ pub(super) fn multi(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
     if session.transaction.is_open() {
         return session.out.error("ERR MULTI calls can not be nested");
     }
-    session.transaction.stage = Stage::Queueing(Vec::new());
+    session.transaction.stage = TransactionStage::Queueing(Vec::new());
     session.show_state();
     session.out.status("OK");
 }
@@ -225,7 +225,7 @@ fn memory_ceiling(server: &Server, grows: bool) -> Option<u64> {
 }
 
 pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Stage::Queueing(queue) = std::mem::take(&mut session.transaction.stage) else {
+    let TransactionStage::Queueing(queue) = std::mem::take(&mut session.transaction.stage) else {
         return session.out.error("ERR EXEC without MULTI");
     };
     let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
@@ -248,7 +248,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         // The client waits for the reply.
     } else {
         session.transaction.unwatch(server);
-        session.transaction.stage = Stage::Running;
+        session.transaction.stage = TransactionStage::Running;
         // The transaction is atomic, here because one thread serves all clients, and on other sites because all its
         // changes are in one frame.
         let start = session.out.bytes.len();

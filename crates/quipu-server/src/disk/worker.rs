@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use quipu_site::data_dir::{Synced, WalWriter};
 
-use super::{Job, LOOK_EVERY, Progress, State, lock};
+use super::{DiskJob, DiskProgress, DiskState, LOOK_EVERY, lock};
 use crate::clock::instant;
 use crate::config::Fsync;
 
@@ -27,7 +27,7 @@ const MAX_UNSYNCED: u64 = 64 << 20;
 
 /// The thread that writes the log.
 pub(super) struct Worker {
-    state: Arc<State>,
+    state: Arc<DiskState>,
     fsync: Fsync,
     /// The time at which the latest sync began.
     synced: Instant,
@@ -40,11 +40,11 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(state: Arc<State>, fsync: Fsync) -> Self {
+    pub(super) fn new(state: Arc<DiskState>, fsync: Fsync) -> Self {
         Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
     }
 
-    pub(super) fn run(mut self, inbox: &Receiver<Job>) {
+    pub(super) fn run(mut self, inbox: &Receiver<DiskJob>) {
         loop {
             let first = match inbox.recv_timeout(LOOK_EVERY) {
                 Ok(job) => Some(job),
@@ -56,11 +56,11 @@ impl Worker {
             for job in first.into_iter().chain(inbox.try_iter()) {
                 jobs += 1;
                 match job {
-                    Job::Append(records, is_urgent) => {
+                    DiskJob::Append(records, is_urgent) => {
                         self.state.write(|writer| writer.add(&records));
                         self.is_urgent |= is_urgent;
                     }
-                    Job::Sync(done) => {
+                    DiskJob::Sync(done) => {
                         self.state.has_sync_request.store(false, Ordering::Relaxed);
                         waiting.push(done);
                     }
@@ -122,8 +122,11 @@ impl Worker {
     /// Tells the clients that wait how much is as durable as configured.
     fn confirm(&mut self) {
         self.is_urgent = false;
-        let new =
-            Progress { done: self.end(), synced: self.state.synced.load(Ordering::Relaxed), is_stuck: false };
+        let new = DiskProgress {
+            done: self.end(),
+            synced: self.state.synced.load(Ordering::Relaxed),
+            is_stuck: false,
+        };
         self.state.tell.send_if_modified(|progress| std::mem::replace(progress, new) != new);
     }
 

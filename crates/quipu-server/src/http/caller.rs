@@ -11,7 +11,7 @@ use super::events::Watch;
 use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
 use super::reply::{self, Reply};
 use crate::buffers::Buffer;
-use crate::channels::{Message, Outbox};
+use crate::channels::{Outbox, Push};
 use crate::client::turn;
 use crate::outgoing::Outgoing;
 use crate::resp::Writer;
@@ -107,7 +107,7 @@ pub(super) struct Caller {
 
 impl Caller {
     pub(super) fn new(server: Rc<Handle>, client: &Rc<Client>) -> Self {
-        let (sender, messages) = mpsc::unbounded_channel::<Message>();
+        let (sender, messages) = mpsc::unbounded_channel::<Push>();
         let outbox = Outbox { client: Rc::clone(client), messages: sender.clone() };
         // It was empty.
         let _ = client.messages.set(sender);

@@ -28,7 +28,7 @@ use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
 use crate::buffers::Buffer;
-use crate::channels::Message;
+use crate::channels::Push;
 use crate::tracking::{Mode, Scope};
 
 /// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
@@ -196,7 +196,7 @@ impl Watch {
         caller.session.messages = messages;
     }
 
-    async fn send(&self, caller: &mut Caller, messages: &mut mpsc::UnboundedReceiver<Message>) {
+    async fn send(&self, caller: &mut Caller, messages: &mut mpsc::UnboundedReceiver<Push>) {
         let searches = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec())));
         let mut waiting = Waiting { keys: BTreeSet::new(), size: 0, searches: searches.collect() };
         self.keys.iter().for_each(|key| waiting.add(key.clone()));
@@ -229,8 +229,8 @@ impl Watch {
     }
 
     /// Notes which keys have changed. Returns false if the reader must begin anew, because all keys may be gone.
-    fn note(&self, message: Message, waiting: &mut Waiting) -> bool {
-        let Message::Stale { keys, .. } = message else { return true };
+    fn note(&self, message: Push, waiting: &mut Waiting) -> bool {
+        let Push::Stale { keys, .. } = message else { return true };
         let Some(keys) = keys else {
             self.keys.iter().for_each(|key| waiting.add(key.clone()));
             return self.prefixes.is_empty();

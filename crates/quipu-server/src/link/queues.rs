@@ -19,7 +19,7 @@ const OVERHEAD: usize = 48;
 const SHARING: [Class; 3] = [Class::Request, Class::Data, Class::PubSub];
 
 #[derive(Default)]
-struct Queue {
+struct SendQueue {
     messages: VecDeque<Vec<u8>>,
     /// The number of bytes of the first message that were sent.
     offset: usize,
@@ -30,8 +30,8 @@ struct Queue {
 
 /// The queues of one link.
 #[derive(Default)]
-pub(super) struct Queues {
-    by_class: [Queue; Class::COUNT],
+pub(super) struct SendQueues {
+    by_class: [SendQueue; Class::COUNT],
     /// The index in [`SHARING`] of the class whose turn is next.
     turn: usize,
     /// True if the other end does not know chunks.
@@ -42,7 +42,7 @@ pub(super) struct Queues {
     unacked: VecDeque<(u64, Vec<u8>)>,
 }
 
-impl Queues {
+impl SendQueues {
     pub(super) fn new(has_chunks: bool) -> Self {
         Self { sends_whole: !has_chunks, ..Self::default() }
     }

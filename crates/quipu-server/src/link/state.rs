@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::chunks::Chunks;
 use super::feed::Feed;
 use super::missed::Missed;
-use super::queues::Queues;
+use super::queues::SendQueues;
 use super::signal::{SIGNALS, Signal};
 use super::window::Window;
 use crate::clock::steady;
@@ -47,7 +47,7 @@ pub(crate) struct Link {
     /// The reason for which the link ends.
     pub(crate) end: Option<Reason>,
     pub(super) has_signals: bool,
-    pub(super) queues: Queues,
+    pub(super) queues: SendQueues,
     pub(super) window: Window,
     pub(super) chunks: Chunks,
     pub(super) missed: Missed,
@@ -116,7 +116,7 @@ impl Server {
         let (has_signals, now, wake) = (newest >= SIGNALS, steady(), Rc::new(Notify::new()));
         let ended = self.ended_links.remove(&name).filter(|_| has_signals);
         let (missed, chunks) = ended.map(|ended| (ended.missed, ended.chunks)).unwrap_or_default();
-        let mut queues = Queues::new(has_signals);
+        let mut queues = SendQueues::new(has_signals);
         if let Some(resume) = chunks.resume() {
             queues.push(Class::Heartbeat, resume.encode());
         }

@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 
 use super::chunks::Chunks;
 use super::missed::Missed;
-use super::queues::{CHUNK, Queues};
+use super::queues::{CHUNK, SendQueues};
 use super::signal::Signal;
 
 fn frame(size: usize) -> Vec<u8> {
@@ -35,7 +35,7 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
 
 #[test]
 fn small_messages_overtake_large_ones_of_other_classes() {
-    let (mut queues, mut chunks) = (Queues::new(true), Chunks::default());
+    let (mut queues, mut chunks) = (SendQueues::new(true), Chunks::default());
     let messages =
         [frame(20 * CHUNK), frame(1), published(b"a", 10 * CHUNK), Message::Stuck.encode(), vec![0]];
     for message in &messages {
@@ -55,7 +55,7 @@ fn small_messages_overtake_large_ones_of_other_classes() {
 
 #[test]
 fn an_earlier_release_gets_whole_messages() {
-    let (mut queues, message) = (Queues::new(false), frame(3 * CHUNK));
+    let (mut queues, message) = (SendQueues::new(false), frame(3 * CHUNK));
     queues.push(Class::Data, message.clone());
     assert_eq!(queues.take(1, 0).unwrap()[4..], message);
 }
@@ -64,7 +64,7 @@ fn an_earlier_release_gets_whole_messages() {
 fn a_frame_crosses_links_that_each_carry_only_a_part() {
     let (mut chunks, message) = (Chunks::default(), frame(20 * CHUNK));
     let arrived = (0..10).find_map(|_| {
-        let mut queues = Queues::new(true);
+        let mut queues = SendQueues::new(true);
         if let Some(Signal::Resume { prefix, received }) = chunks.resume() {
             queues.resume(prefix, received);
         }
@@ -87,7 +87,7 @@ fn chunks_that_do_not_fit_are_refused() {
 
 #[test]
 fn unacknowledged_messages_and_notices_count_as_missed() {
-    let (mut queues, mut missed) = (Queues::new(true), Missed::default());
+    let (mut queues, mut missed) = (SendQueues::new(true), Missed::default());
     queues.push(Class::PubSub, published(b"acked", 1));
     let position = queues.take(CHUNK, 0).unwrap().len() as u64;
     missed.note(b"noticed", 1);

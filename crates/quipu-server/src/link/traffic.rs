@@ -30,12 +30,12 @@ const READ: usize = 64 << 10;
 
 /// The bytes that are being written.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct WriteBatch {
     bytes: Vec<u8>,
     written: usize,
 }
 
-impl Batch {
+impl WriteBatch {
     /// Returns the bytes that must precede any further message.
     pub(super) fn rest(&self) -> &[u8] {
         &self.bytes[self.written..]
@@ -55,14 +55,14 @@ pub(super) async fn write_all(
     server: &Rc<Handle>,
     writer: &mut (impl AsyncWrite + Unpin),
     (name, wake): (NodeName, &Notify),
-    batch: &mut Batch,
+    batch: &mut WriteBatch,
 ) -> io::Result<()> {
     let mut news = server.borrow().news.subscribe();
     loop {
         let begin = instant();
         let (bytes, next) = server.borrow_mut().next_batch(name)?;
         let is_small = bytes.len() < BATCH / 2;
-        *batch = Batch { bytes, written: 0 };
+        *batch = WriteBatch { bytes, written: 0 };
         while !batch.rest().is_empty() {
             match writer.write(batch.rest()).await? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
@@ -70,7 +70,7 @@ pub(super) async fn write_all(
             }
             server.borrow_mut().note_written(name, batch);
         }
-        *batch = Batch::default();
+        *batch = WriteBatch::default();
         writer.flush().await?;
         if next != Next::Continue {
             tokio::select! {
@@ -176,7 +176,7 @@ impl Server {
         self.step(Input::Room(name, BATCH));
     }
 
-    fn note_written(&mut self, name: NodeName, batch: &Batch) {
+    fn note_written(&mut self, name: NodeName, batch: &WriteBatch) {
         let Some(link) = self.links.get_mut(&name) else { return };
         if batch.rest().is_empty() {
             link.writing = 0;

@@ -14,16 +14,16 @@ use super::summary::Summary;
 use crate::resp::{Request, parse};
 
 /// Receives the result so far, and the number of bytes that were read. It can end the import.
-type Progress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
+type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 
 /// The result of a step. An error without a reason is an interruption.
-type Step = Result<(), Option<ImportError>>;
+type ImportStep = Result<(), Option<ImportError>>;
 
 /// Imports files, and directories with their manifest. A file that has only commands continues the one before it.
 pub fn import_files(
     import: &mut Import,
     paths: &[PathBuf],
-    progress: Progress<'_>,
+    progress: ReadProgress<'_>,
 ) -> Result<(), ImportError> {
     let mut histories: Vec<Vec<PathBuf>> = Vec::new();
     for path in paths {
@@ -118,7 +118,7 @@ struct History<'a, 'b> {
 }
 
 impl History<'_, '_> {
-    fn import(&mut self, files: &[PathBuf]) -> Step {
+    fn import(&mut self, files: &[PathBuf]) -> ImportStep {
         let is_aof = |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
         if let Some(first) = files.first().filter(is_aof) {
             self.expect_commands(first)?;
@@ -134,7 +134,7 @@ impl History<'_, '_> {
     }
 
     /// Chooses where commands run, before the first key is sent.
-    fn expect_commands(&mut self, path: &Path) -> Step {
+    fn expect_commands(&mut self, path: &Path) -> ImportStep {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());
         }
@@ -157,12 +157,12 @@ impl History<'_, '_> {
         self.scratch.as_mut().unwrap_or(self.import)
     }
 
-    fn tell(&mut self, place: u64) -> Step {
+    fn tell(&mut self, place: u64) -> ImportStep {
         let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
         if (self.progress)(summary, self.done + place).is_break() { Err(None) } else { Ok(()) }
     }
 
-    fn read_file(&mut self, path: &Path) -> Step {
+    fn read_file(&mut self, path: &Path) -> ImportStep {
         let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
         let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
         if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb") {
@@ -214,7 +214,7 @@ impl History<'_, '_> {
     }
 
     /// Sends the content of the scratch store to the server.
-    fn send_result(&mut self, mut scratch: Import) -> Step {
+    fn send_result(&mut self, mut scratch: Import) -> ImportStep {
         scratch.finish()?;
         if self.import.takes(b"") {
             let summary = std::mem::take(&mut scratch.summary);

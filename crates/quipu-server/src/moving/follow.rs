@@ -16,7 +16,7 @@ use quipu_rdb::{Error, Input, Reader};
 use super::batch::{Batch, is_named};
 use super::import::{Import, ImportError};
 use super::pipe::is_timeout;
-use super::progress::{Progress, Stage, lock};
+use super::progress::{FollowProgress, Stage, lock};
 use super::source::{Source, answer, connect, request};
 use super::with_slots;
 use crate::clock::steady;
@@ -54,40 +54,40 @@ impl Target {
 }
 
 /// The reason for which a link has ended.
-enum End {
+enum LinkEnd {
     /// The thread connects again.
     Lost(String),
     /// The thread gives up.
     Final(String),
 }
 
-impl From<Error> for End {
+impl From<Error> for LinkEnd {
     fn from(error: Error) -> Self {
         Self::Lost(error.to_string())
     }
 }
 
-impl From<io::Error> for End {
+impl From<io::Error> for LinkEnd {
     fn from(error: io::Error) -> Self {
         Self::Lost(error.to_string())
     }
 }
 
-impl From<ImportError> for End {
+impl From<ImportError> for LinkEnd {
     fn from(error: ImportError) -> Self {
         Self::Final(error.to_string())
     }
 }
 
 /// The connection to the Redis. It sends heartbeats while it is read, because a snapshot or one command can take minutes.
-struct Link {
+struct RedisLink {
     stream: TcpStream,
-    progress: Arc<Progress>,
+    progress: Arc<FollowProgress>,
     /// The time of the latest heartbeat.
     told: u64,
 }
 
-impl Link {
+impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
         self.told = steady();
         match self.progress.stage() {
@@ -99,7 +99,7 @@ impl Link {
     }
 }
 
-impl Read for Link {
+impl Read for RedisLink {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let begin = steady();
         loop {
@@ -124,32 +124,32 @@ impl Read for Link {
 pub(super) struct Follower {
     source: Source,
     target: Target,
-    progress: Arc<Progress>,
+    progress: Arc<FollowProgress>,
     /// The offset up to which commands are sent to this server. It may not have executed them yet.
     arrived: u64,
 }
 
 impl Follower {
-    pub(super) const fn new(source: Source, target: Target, progress: Arc<Progress>) -> Self {
+    pub(super) const fn new(source: Source, target: Target, progress: Arc<FollowProgress>) -> Self {
         Self { source, target, progress, arrived: 0 }
     }
 
     pub(super) fn run(mut self) {
-        if let Err(End::Lost(problem) | End::Final(problem)) = self.follow_to_end() {
+        if let Err(LinkEnd::Lost(problem) | LinkEnd::Final(problem)) = self.follow_to_end() {
             self.progress.fail(problem);
         }
         self.progress.cut();
         self.progress.set(Stage::Ended);
     }
 
-    fn follow_to_end(&mut self) -> Result<(), End> {
+    fn follow_to_end(&mut self) -> Result<(), LinkEnd> {
         let mut import = self.connect_here()?;
         let result = loop {
             let problem = match self.follow(&mut import) {
-                Err(End::Final(problem)) => break Err(End::Final(problem)),
+                Err(LinkEnd::Final(problem)) => break Err(LinkEnd::Final(problem)),
                 _ if self.progress.is_over() => break Ok(()),
                 Ok(()) => "the connection was closed".to_owned(),
-                Err(End::Lost(problem)) => problem,
+                Err(LinkEnd::Lost(problem)) => problem,
             };
             self.progress.cut();
             *lock(&self.progress.problem) = problem;
@@ -162,11 +162,11 @@ impl Follower {
         let ended = import.end_replay().and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
         self.note(&import);
-        result.and(ended.map_err(End::from))?;
+        result.and(ended.map_err(LinkEnd::from))?;
         Ok(self.finish(&mut import)?)
     }
 
-    fn connect_here(&self) -> Result<Import, End> {
+    fn connect_here(&self) -> Result<Import, LinkEnd> {
         let stream = connect(&self.target.address)?;
         *lock(&self.progress.own) = stream.local_addr()?.to_string();
         let mut import = Import::new(stream, self.target.password.as_deref(), true)?;
@@ -197,19 +197,19 @@ impl Follower {
     }
 
     /// Connects to the Redis, and follows it until the link is lost.
-    fn follow(&mut self, import: &mut Import) -> Result<(), End> {
+    fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
         let mut output = self.source.connect()?;
         output.set_read_timeout(Some(Duration::from_millis(PAUSE)))?;
         *lock(&self.progress.link) = Some(output.try_clone()?);
         if self.progress.is_over() {
             return Ok(());
         }
-        let mut input = Input::new(Link {
+        let mut input = Input::new(RedisLink {
             stream: output.try_clone()?,
             progress: Arc::clone(&self.progress),
             told: steady(),
         });
-        self.source.log_in(&mut input, &mut output).map_err(End::Lost)?;
+        self.source.log_in(&mut input, &mut output).map_err(LinkEnd::Lost)?;
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
         for (name, value) in
@@ -223,8 +223,8 @@ impl Follower {
         let is_resumed = known.is_some();
         let (name, from) = known.unwrap_or_else(|| ("?".to_owned(), "-1".to_owned()));
         request(&mut output, &["PSYNC", &name, &from])?;
-        let reply = answer(&mut input)?.map_err(End::Lost)?;
-        let unknown = || End::Lost(format!("an unknown reply: {reply}"));
+        let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
+        let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
         let history = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
@@ -241,10 +241,14 @@ impl Follower {
     }
 
     /// Imports the content of the Redis.
-    fn snapshot(&self, import: &mut Import, mut input: Input<Link>) -> Result<Input<Link>, End> {
+    fn snapshot(
+        &self,
+        import: &mut Import,
+        mut input: Input<RedisLink>,
+    ) -> Result<Input<RedisLink>, LinkEnd> {
         let is_again = lock(&self.progress.history).is_some() || import.summary().keys > 0;
         if is_again && self.progress.has_writes.load(Relaxed) {
-            return Err(End::Final(
+            return Err(LinkEnd::Final(
                 "the link was lost for too long, and a new snapshot would undo what clients have written at this site or another one".to_owned(),
             ));
         }
@@ -254,12 +258,12 @@ impl Follower {
             import.start_again()?;
         }
         self.progress.set(Stage::Snapshots);
-        // Empty lines are signs of incarnation until the snapshot is ready.
+        // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
                 Some(b"") => import.count_evicted()?,
                 Some(line) => break line.strip_prefix(b"$EOF:").map(<[u8]>::to_vec),
-                None => return Err(End::Lost("the connection was closed".to_owned())),
+                None => return Err(LinkEnd::Lost("the connection was closed".to_owned())),
             }
         };
         let (mut reader, mut noted) = (Reader::new(input)?, steady());
@@ -270,7 +274,7 @@ impl Follower {
                 self.note(import);
             }
             if self.progress.is_over() {
-                return Err(End::Lost("the snapshot transfer was stopped".to_owned()));
+                return Err(LinkEnd::Lost("the snapshot transfer was stopped".to_owned()));
             }
         }
         // A Redis that is a replica itself sends no `SELECT` first.
@@ -285,7 +289,7 @@ impl Follower {
     }
 
     /// Executes the commands that the Redis sends. After a lost link, it sends an incomplete transaction again.
-    fn execute(&mut self, import: &mut Import, input: &mut Input<Link>) -> Result<(), End> {
+    fn execute(&mut self, import: &mut Import, input: &mut Input<RedisLink>) -> Result<(), LinkEnd> {
         self.finish(import)?;
         lock(&self.progress.problem).clear();
         self.progress.set(Stage::Follows);
@@ -306,7 +310,7 @@ impl Follower {
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
                     if steady() > self.progress.heard.load(Relaxed) + SILENCE {
-                        return Err(End::Lost("Redis does not respond".to_owned()));
+                        return Err(LinkEnd::Lost("Redis does not respond".to_owned()));
                     }
                 }
                 Err(error) => return Err(error.into()),

@@ -22,7 +22,7 @@ use std::ops::RangeInclusive;
 pub use backup::backup;
 pub use files::import_files;
 pub use import::{Import, ImportError};
-pub(crate) use progress::{Following, Progress, Stage};
+pub(crate) use progress::{FollowProgress, Following, Stage};
 pub(crate) use replay::{Migration, replay};
 pub(crate) use save::{NAME, Saves, save_all};
 pub(crate) use source::Source;

@@ -40,7 +40,7 @@ pub(crate) enum Stage {
 
 /// The state that the thread and the server share.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct FollowProgress {
     stage: AtomicU8,
     /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
     is_leaving: AtomicBool,
@@ -74,7 +74,7 @@ pub(crate) struct Progress {
 /// A Redis that this site follows.
 pub(crate) struct Following {
     pub(crate) source: Source,
-    pub(crate) progress: Arc<Progress>,
+    pub(crate) progress: Arc<FollowProgress>,
     /// The ranges whose keys are replicated.
     ranges: Vec<u16>,
     /// The reasons for missing data that are in the server's log.
@@ -109,7 +109,7 @@ impl Server {
         fs::write(&marker, source.to_string())?;
         fs::File::open(&marker)?.sync_all()?;
         fs::File::open(&self.directory)?.sync_all()?;
-        let progress = Arc::new(Progress::default());
+        let progress = Arc::new(FollowProgress::default());
         let follower = Follower::new(source.clone(), Target::of(self), Arc::clone(&progress));
         spawn(move || follower.run());
         self.following = Some(Following { source, progress, ranges: self.held(), reported: Vec::new() });
@@ -187,7 +187,7 @@ impl Server {
     }
 }
 
-impl Progress {
+impl FollowProgress {
     pub(crate) fn stage(&self) -> Stage {
         match self.stage.load(Relaxed) {
             0 => Stage::Connects,

@@ -31,23 +31,23 @@ impl Holder {
 
 /// All known servers. Of several ones with the same range, clients are sent to the first.
 #[derive(Debug, Default)]
-pub(crate) struct Map(Vec<Known>);
+pub(crate) struct Holders(Vec<KnownHolder>);
 
 #[derive(Debug)]
-struct Known {
+struct KnownHolder {
     holder: Holder,
     /// True if it is on the same machine as this server.
     is_near: bool,
-    /// The time of the latest sign of incarnation. `None` if the server gives none.
+    /// The time of the latest heartbeat. `None` if the server gives none.
     heard: Option<u64>,
 }
 
-impl Map {
+impl Holders {
     /// Notes what a server has said about itself.
     pub(crate) fn hear(&mut self, holder: Holder, is_near: bool, heard: Option<u64>) {
-        let place = |known: &Known| (!known.is_near, known.holder.address());
+        let place = |known: &KnownHolder| (!known.is_near, known.holder.address());
         self.0.retain(|known| known.holder.address() != holder.address());
-        self.0.push(Known { holder, is_near, heard });
+        self.0.push(KnownHolder { holder, is_near, heard });
         // Those on other machines are in the same order everywhere.
         lean::sort_by_key(&mut self.0, place);
     }
@@ -90,9 +90,10 @@ mod tests {
 
     #[test]
     fn a_near_server_comes_first_and_silent_ones_are_forgotten() {
-        let mut map = Map::default();
-        let hosts =
-            |map: &Map, range| map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ");
+        let mut map = Holders::default();
+        let hosts = |map: &Holders, range| {
+            map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ")
+        };
         map.hear(holder("oslo", &[1]), false, Some(5));
         map.hear(holder("paris", &[1, 2]), true, Some(1));
         map.hear(holder("berlin", &[0, 1]), false, Some(9));

@@ -26,7 +26,7 @@ use crate::clock::steady;
 use crate::config::Config;
 use crate::small_map::SmallMap;
 pub(crate) use held::listed;
-use map::{Holder, Map};
+use map::{Holder, Holders};
 pub(crate) use moves::follow_wishes;
 use relay::Relay;
 pub(crate) use relay::relay_all;
@@ -53,7 +53,7 @@ pub(crate) struct Ranges {
     pub(crate) count: u16,
     /// This server, as it describes itself to the others.
     me: Holder,
-    map: Map,
+    map: Holders,
     /// The time at which this server last heard its own notice. Without that, the silence of others says nothing.
     echo: u64,
     /// The ranges that this server should hold.
@@ -82,7 +82,7 @@ impl Ranges {
             held: own.clone(),
             count: holding.count,
         };
-        let (mut map, mut relay) = (Map::default(), Relay::default());
+        let (mut map, mut relay) = (Holders::default(), Relay::default());
         let beside = |port: u16, place: usize| {
             let port = usize::from(port) + place;
             u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()

@@ -23,7 +23,7 @@ const LOOK: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
-enum Step {
+enum RangeMove {
     Take(u16),
     Give(u16),
 }
@@ -81,11 +81,13 @@ impl Server {
     }
 
     /// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
-    fn next_step(&self) -> Option<Step> {
+    fn next_step(&self) -> Option<RangeMove> {
         let ranges = self.ranges.as_ref()?;
-        let take = ranges.wanted.iter().copied().find(|range| !self.holds(*range)).map(Step::Take);
+        let take = ranges.wanted.iter().copied().find(|range| !self.holds(*range)).map(RangeMove::Take);
         let is_over = |range: &u16| !ranges.wanted.contains(range) && ranges.other_holder(*range).is_some();
-        take.or_else(|| self.held().into_iter().find(is_over).filter(|_| self.is_divided()).map(Step::Give))
+        take.or_else(|| {
+            self.held().into_iter().find(is_over).filter(|_| self.is_divided()).map(RangeMove::Give)
+        })
     }
 }
 
@@ -101,7 +103,7 @@ pub(crate) async fn follow_wishes(server: Rc<Handle>) {
         server.borrow_mut().forget_gone();
         let step = server.borrow().next_step();
         match step {
-            Some(Step::Take(range)) => {
+            Some(RangeMove::Take(range)) => {
                 if let Err(error) = take(&server, range).await {
                     let mut server = server.borrow_mut();
                     server.logger.log(Level::Warning, format!("cannot take range {range}: {error}"));
@@ -110,7 +112,7 @@ pub(crate) async fn follow_wishes(server: Rc<Handle>) {
                     }
                 }
             }
-            Some(Step::Give(range)) => give(&server, range).await,
+            Some(RangeMove::Give(range)) => give(&server, range).await,
             None => {}
         }
     }

@@ -24,7 +24,7 @@ use crate::shard::Handle;
 use crate::shared_log::SharedLog;
 use crate::stream::{ReadEnd, WriteEnd};
 use crate::tasks::spawn;
-use crate::transfer::{SILENCE, patiently};
+use crate::transfer::{SILENCE, with_timeout};
 
 /// The size of one write, in bytes.
 const BATCH: usize = 64 << 10;
@@ -228,7 +228,7 @@ async fn connect(server: &Rc<Handle>, address: &str) -> io::Result<(BufReader<Re
         reply(&mut reader).await
     };
     // After an error, the replies to the messages tell whether they are accepted.
-    patiently(greet).await?;
+    with_timeout(greet).await?;
     Ok((reader, writer))
 }
 

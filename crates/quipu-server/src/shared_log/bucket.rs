@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
-use super::error::{Error, Kind, failed};
+use super::error::{Error, FailureKind, failed};
 use super::retention;
 use super::traffic::Traffic;
 use crate::clock::instant;
@@ -44,7 +44,7 @@ const CANNOT_READ: &str = "cannot read the snapshot";
 const CANNOT_WRITE: &str = "cannot write a snapshot";
 
 /// The ids of objects, each with its number of chunks.
-type Chunks = Vec<(String, usize)>;
+type ChunkCounts = Vec<(String, usize)>;
 
 pub(super) struct Bucket {
     name: String,
@@ -59,7 +59,7 @@ pub(super) struct Bucket {
     /// True if this session has found a complete snapshot.
     had_snapshot: Cell<bool>,
     /// The unfinished snapshots, and the time since which they have not changed.
-    unfinished: RefCell<(Chunks, Instant)>,
+    unfinished: RefCell<(ChunkCounts, Instant)>,
 }
 
 /// A snapshot that is being written.
@@ -79,7 +79,7 @@ struct Content {
     sequence: u64,
     /// True if the meta message names a snapshot that has all its chunks.
     is_complete: bool,
-    unfinished: Chunks,
+    unfinished: ChunkCounts,
 }
 
 impl Bucket {
@@ -270,7 +270,7 @@ impl Bucket {
     }
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
-    async fn chunks(&self) -> Result<Chunks, Error> {
+    async fn chunks(&self) -> Result<ChunkCounts, Error> {
         let list = async {
             let prefix = self.subject("");
             let subjects = self.stream.info_with_subjects(">").await.map_err(failed(NO_BUCKET))?;
@@ -298,5 +298,6 @@ impl Bucket {
 }
 
 fn overtaken() -> Error {
-    Error::new(format!("{CANNOT_WRITE}: another site has replaced or removed it")).of_kind(Kind::Transient)
+    Error::new(format!("{CANNOT_WRITE}: another site has replaced or removed it"))
+        .of_kind(FailureKind::Transient)
 }

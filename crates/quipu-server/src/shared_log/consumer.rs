@@ -12,7 +12,7 @@ use futures_util::{FutureExt, StreamExt};
 use quipu_crdt::NodeName;
 use quipu_site::StoredMessage;
 
-use super::error::{Error, Kind, failed};
+use super::error::{Error, FailureKind, failed};
 use super::nats::site_of;
 use super::traffic::Traffic;
 
@@ -138,5 +138,5 @@ fn ends_request(description: &str) -> bool {
 }
 
 fn interrupted(reason: &str) -> Error {
-    Error::new(format!("{CANNOT_READ}: {reason}")).of_kind(Kind::Transient)
+    Error::new(format!("{CANNOT_READ}: {reason}")).of_kind(FailureKind::Transient)
 }

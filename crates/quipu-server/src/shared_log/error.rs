@@ -6,11 +6,11 @@ use std::fmt;
 #[derive(Debug)]
 pub(super) struct Error {
     text: String,
-    pub(super) kind: Kind,
+    pub(super) kind: FailureKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FailureKind {
     /// The next session works, or finds the reason.
     Transient,
     /// Another process has appended as this site.
@@ -22,10 +22,10 @@ pub(super) enum Kind {
 
 impl Error {
     pub(super) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), kind: Kind::Other }
+        Self { text: text.into(), kind: FailureKind::Other }
     }
 
-    pub(super) fn of_kind(self, kind: Kind) -> Self {
+    pub(super) fn of_kind(self, kind: FailureKind) -> Self {
         Self { kind, ..self }
     }
 }

@@ -34,7 +34,7 @@ use crate::server::Server;
 use crate::shard::{Handle, Shard};
 use crate::tasks::{Boxed, spawn};
 use crate::transfer::SILENCE;
-use error::{Error, Kind};
+use error::{Error, FailureKind};
 use nats::Engine;
 
 pub(crate) use directory::tell_holders;
@@ -313,12 +313,12 @@ impl NatsSession {
             // reported later.
             let has_worked = server.borrow().site.known_to_shared_log().is_some();
             server.borrow_mut().stats.shared_log_failures += u64::from(has_worked);
-            let is_twin = has_worked && error.kind == Kind::Twin;
-            self.backs_off.set(is_twin || error.kind == Kind::Refused);
+            let is_twin = has_worked && error.kind == FailureKind::Twin;
+            self.backs_off.set(is_twin || error.kind == FailureKind::Refused);
             let is_news = match error.kind {
-                Kind::Transient => !has_worked,
-                Kind::Twin => is_twin,
-                Kind::Refused | Kind::Other => true,
+                FailureKind::Transient => !has_worked,
+                FailureKind::Twin => is_twin,
+                FailureKind::Refused | FailureKind::Other => true,
             };
             if is_news {
                 server.borrow_mut().logger.link_state(PLACE, &error.to_string());

@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::bucket::Bucket;
 use super::consumer::Consumer;
-use super::error::{Error, Kind, failed};
+use super::error::{Error, FailureKind, failed};
 use super::traffic::{MAX_WAIT, Traffic};
 use super::{SharedLog, retention};
 use crate::ranges::Range;
@@ -45,7 +45,7 @@ const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add
 const TWIN: &str = "two sites have the same name: give each its own with --site";
 
 /// An answer, with its content.
-pub(super) enum Answer {
+pub(super) enum NatsAnswer {
     Appended(u64),
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
@@ -54,8 +54,8 @@ pub(super) enum Answer {
     Trimmed,
 }
 
-impl Answer {
-    pub(super) fn as_told(&self) -> EngineReply<'_> {
+impl NatsAnswer {
+    pub(super) fn as_told(&self) -> Told<'_> {
         match self {
             Self::Appended(position) => EngineReply::Appended(*position),
             Self::Read(messages) => EngineReply::Read(messages),
@@ -257,7 +257,7 @@ impl Engine {
     pub(super) async fn lost(&self) -> Error {
         let mut events = self.events.clone();
         let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());
-        Error::new(problem.unwrap_or_default()).of_kind(Kind::Transient)
+        Error::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
@@ -304,19 +304,19 @@ impl Engine {
         self.traffic.wait(own).await
     }
 
-    pub(super) async fn carry_out(&self, ask: EngineRequest) -> Result<Answer, Error> {
+    pub(super) async fn carry_out(&self, ask: Ask) -> Result<NatsAnswer, Error> {
         match ask {
-            EngineRequest::Append(after, message) => self.append(after, message).await.map(Answer::Appended),
-            EngineRequest::Read(after) => self.read(after).await.map(Answer::Read),
-            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(Answer::Part),
-            EngineRequest::LoadMore => self.bucket.load_more().await.map(Answer::Part),
-            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| Answer::Saved),
-            EngineRequest::Trim(before) => {
+            Ask::Append(after, message) => self.append(after, message).await.map(NatsAnswer::Appended),
+            Ask::Read(after) => self.read(after).await.map(NatsAnswer::Read),
+            Ask::Begin | Ask::Load => self.bucket.load().await.map(NatsAnswer::Part),
+            Ask::LoadMore => self.bucket.load_more().await.map(NatsAnswer::Part),
+            Ask::Save(step) => self.bucket.save(step).await.map(|()| NatsAnswer::Saved),
+            Ask::Trim(before) => {
                 let purge = self.stream.purge().sequence(before);
                 self.traffic
                     .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
                     .await?;
-                Ok(Answer::Trimmed)
+                Ok(NatsAnswer::Trimmed)
             }
         }
     }
@@ -326,10 +326,11 @@ impl Engine {
         let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
         match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
             Some(position) => Ok(position),
-            None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(Kind::Twin)),
+            None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(FailureKind::Twin)),
             // Usually another site has removed it, because a snapshot covers it.
             None => {
-                Err(Error::new("cannot append: the previous message was removed").of_kind(Kind::Transient))
+                Err(Error::new("cannot append: the previous message was removed")
+                    .of_kind(FailureKind::Transient))
             }
         }
     }

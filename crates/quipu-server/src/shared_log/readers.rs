@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::NatsSession;
-use super::error::{Error, Kind, failed};
+use super::error::{Error, FailureKind, failed};
 use crate::clock::steady;
 use crate::server::Server;
 use crate::shard::Handle;
@@ -42,7 +42,7 @@ const FAILED: &str = "cannot pass on published messages";
 
 /// Several messages, each after its length, or a part of a large one.
 #[derive(Serialize, Deserialize)]
-struct Batch<'a> {
+struct PublishedBatch<'a> {
     site: &'a str,
     /// The number of earlier batches in the site's session.
     number: u64,
@@ -78,7 +78,7 @@ impl Server {
 }
 
 /// The sending end of a session.
-struct Sender<'a> {
+struct BatchSender<'a> {
     session: &'a NatsSession,
     subject: String,
     /// The subject of confirmations.
@@ -95,7 +95,7 @@ pub(super) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) ->
     let (feed, site) = (Rc::clone(&server.borrow().readers), server.borrow().site.name());
     let (subject, inbox) = (subject(&session), session.engine.client.new_inbox());
     let replies = session.engine.client.subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
-    let mut sender = Sender {
+    let mut sender = BatchSender {
         session: &session,
         subject,
         inbox,
@@ -126,14 +126,15 @@ pub(super) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) ->
     }
 }
 
-impl Sender<'_> {
+impl BatchSender<'_> {
     /// Returns false if no read replica listens.
     async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, Error> {
         let content = messages.iter().try_fold(Vec::new(), |content, message| frame(content, message));
         let (content, mut sent) = (content.map_err(failed(FAILED))?, 0);
         while let Some(part) = content[sent..].chunks(self.limit).next() {
             let (is_first, is_last) = (sent == 0, sent + part.len() == content.len());
-            let batch = Batch { site, number: self.number, is_first, is_last, bytes: Bytes::new(part) };
+            let batch =
+                PublishedBatch { site, number: self.number, is_first, is_last, bytes: Bytes::new(part) };
             (self.number, sent) = (self.number + 1, sent + part.len());
             if !self.send(vec![postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?]).await? {
                 return Ok(false);
@@ -172,22 +173,22 @@ impl Sender<'_> {
             }
             unheard += 1;
         }
-        Err(Error::new(FAILED).of_kind(Kind::Transient))
+        Err(Error::new(FAILED).of_kind(FailureKind::Transient))
     }
 }
 
 /// The state of the messages that a read replica has received from one site.
 #[derive(Default)]
-struct Source {
+struct Publisher {
     next: Option<u64>,
     /// The first parts of a large message, and the time of the latest one.
     partial: Vec<u8>,
     heard: u64,
 }
 
-impl Source {
+impl Publisher {
     /// Adds a batch. Returns false if an earlier one is lost, and the content that is complete.
-    fn add(&mut self, batch: &Batch<'_>, now: u64) -> (bool, Vec<u8>) {
+    fn add(&mut self, batch: &PublishedBatch<'_>, now: u64) -> (bool, Vec<u8>) {
         let is_next = self.next.is_none_or(|next| [0, next].contains(&batch.number));
         let is_whole = is_next && batch.is_first == self.partial.is_empty();
         (self.next, self.heard) = (Some(batch.number + 1), now);
@@ -212,14 +213,14 @@ pub(super) async fn hear_all(
     if was_down {
         server.borrow().miss_unknown();
     }
-    let mut sources: BTreeMap<String, Source> = BTreeMap::new();
+    let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
         let (server, now) = (server.borrow(), steady());
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
             server.receive_from_feed(&message.payload);
             continue;
         };
-        let Ok(batch) = postcard::from_bytes::<Batch<'_>>(batch) else {
+        let Ok(batch) = postcard::from_bytes::<PublishedBatch<'_>>(batch) else {
             server.miss_unknown();
             continue;
         };
@@ -251,7 +252,7 @@ mod tests {
 
     #[test]
     fn a_missing_batch_or_part_is_noticed() {
-        let mut source = Source::default();
+        let mut source = Publisher::default();
         for (number, is_first, is_last, expected) in [
             (7, true, false, (true, "")),
             (8, false, true, (true, "xx")),
@@ -263,7 +264,7 @@ mod tests {
             (0, true, true, (false, "x")),
             (0, true, true, (true, "x")),
         ] {
-            let batch = Batch { site: "paris", number, is_first, is_last, bytes: Bytes::new(b"x") };
+            let batch = PublishedBatch { site: "paris", number, is_first, is_last, bytes: Bytes::new(b"x") };
             assert_eq!(source.add(&batch, 0), (expected.0, expected.1.into()), "{number}");
         }
     }

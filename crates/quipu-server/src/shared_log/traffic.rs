@@ -11,7 +11,7 @@ use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use tokio::time::sleep;
 
-use super::error::{Error, Kind, failed};
+use super::error::{Error, FailureKind, failed};
 use crate::tasks::Boxed;
 use crate::transfer::SILENCE;
 
@@ -63,7 +63,7 @@ impl Traffic {
             Ok(stored) => Ok(Some(stored.sequence)),
             Err(error) => match error.kind() {
                 PublishErrorKind::WrongLastSequence => Ok(None),
-                PublishErrorKind::Other => Err(failed(what)(error).of_kind(Kind::Refused)),
+                PublishErrorKind::Other => Err(failed(what)(error).of_kind(FailureKind::Refused)),
                 _ => Err(failed(what)(error)),
             },
         }

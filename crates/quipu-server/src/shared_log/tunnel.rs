@@ -18,13 +18,13 @@ use tokio::time::timeout;
 use super::NatsSession;
 use super::error::{Error, failed};
 use super::nats::token;
-use crate::link::{self, Way};
+use crate::link::{self, Transport};
 use crate::server::Server;
 use crate::shard::Handle;
 use crate::tasks::spawn;
-use crate::transfer::patiently;
+use crate::transfer::with_timeout;
 
-/// Longest time for the last arguments of a site that stops.
+/// Longest time for the last messages of a site that stops.
 pub(super) const HURRY: Duration = Duration::from_millis(500);
 
 /// Maximum number of bytes of one message.
@@ -46,7 +46,7 @@ pub(crate) async fn dial(
     let client = session.engine.client.clone();
     let here = Subject::from(client.new_inbox());
     let messages =
-        patiently(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
+        with_timeout(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
     let mut headers = async_nats::HeaderMap::new();
     headers.insert(REPLY_TO, here.as_str());
     let subject = format!("{}.dial.{}", session.engine.name, token(site));
@@ -54,7 +54,7 @@ pub(crate) async fn dial(
         let answer = client.request_with_headers(subject, headers, hello.into()).await;
         answer.map_err(|_| io::Error::other("the site is not connected to the shared log"))
     };
-    let answer = patiently(answer).await?;
+    let answer = with_timeout(answer).await?;
     let there = String::from_utf8_lossy(&answer.payload).into_owned();
     Ok(begin(session, messages, [here, there.into()]))
 }
@@ -99,7 +99,7 @@ pub(super) async fn accept_all(server: Rc<Handle>, session: Rc<NatsSession>) -> 
         let (server, hello) = (Rc::clone(&server), call.payload.to_vec());
         spawn(async move {
             // The other end reports the problem.
-            let _ = link::accept(server, reader, writer, Way::Log, hello).await;
+            let _ = link::accept(server, reader, writer, Transport::Log, hello).await;
         });
     }
     Ok(())

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quipu_server::{Need, Tls};
+use quipu_server::{Tls, TlsRule};
 
 use super::help::SECURITY;
 use super::{Given, first, value};
@@ -25,10 +25,10 @@ pub(super) struct TlsFlags {
     tls_ca_cert_file: Option<Given<PathBuf>>,
     /// Whether clients need a certificate: yes, no, optional [default: yes with --tls-ca-cert-file]
     #[arg(long, value_name = "WHEN", env = "QUIPU_TLS_AUTH_CLIENTS", help_heading = SECURITY)]
-    tls_auth_clients: Option<Given<Need>>,
+    tls_auth_clients: Option<Given<TlsRule>>,
     /// Whether links between sites use TLS: yes, no, optional (if the other site supports it) [default: no]
     #[arg(long, value_name = "WHEN", env = "QUIPU_TLS_CLUSTER", help_heading = SECURITY)]
-    tls_cluster: Option<Given<Need>>,
+    tls_cluster: Option<Given<TlsRule>>,
 }
 
 impl TlsFlags {
@@ -60,7 +60,7 @@ impl TlsFlags {
 /// Returns the line about encrypted connections, and the options with which `redis-cli` needs them.
 pub(super) fn hints(tls: &Tls, has_only_tls: bool) -> (String, &'static str) {
     match tls.port {
-        Some(_) if has_only_tls && tls.auth_clients() == Need::Yes => {
+        Some(_) if has_only_tls && tls.auth_clients() == TlsRule::Yes => {
             ("\ntls    required".to_owned(), " --tls --cacert CA_FILE --cert CERT_FILE --key KEY_FILE")
         }
         Some(_) if has_only_tls => ("\ntls    required".to_owned(), " --tls --cacert CA_FILE"),
