@@ -2,6 +2,6 @@
 
 #![no_main]
 
-use quipu_server::decoders::{Source, feed};
+use quipu_server::decoders::{FuzzSource, feed};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(Source::File, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::File, input));

@@ -8,10 +8,10 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use quipu_crdt::NodeName;
 use quipu_site::Now;
 
-use crate::commands::Known;
+use crate::client::commands::Known;
 use crate::logging::Level;
-use crate::metrics::{escaped, head};
 use crate::server::Server;
+use crate::status::prometheus::{escaped, head};
 
 /// The host's wall clock, in milliseconds since 1970. It can be wrong: the site's time is that of its store.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]

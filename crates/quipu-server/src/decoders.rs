@@ -7,8 +7,8 @@ use quipu_site::{CausalBuffer, Hello, Message};
 use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, lean};
 use serde_bytes::Bytes;
 
-use crate::link::feed_signals;
-use crate::resp::{Request, Writer, parse};
+use crate::net::resp::{Request, Writer, parse};
+use crate::replication::handshake::feed_signals;
 
 /// The sender of bytes.
 #[derive(Clone, Copy, Debug)]

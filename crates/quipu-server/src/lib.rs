@@ -72,60 +72,30 @@
 //! The tests of whole servers are in `crates/quipu/tests/serve`.
 
 mod acl;
-mod backlog;
-mod blocking;
-mod buffers;
-mod channels;
 mod client;
 mod clock;
-mod commands;
+mod cluster;
 mod config;
 #[doc(hidden)]
 pub mod decoders;
-mod disk;
-mod events;
-mod eviction;
-mod files;
-mod footprint;
-mod hello;
-mod home_watch;
-mod homes;
-mod housekeeping;
 mod http;
-mod info;
-mod latency;
-mod limits;
+mod lifecycle;
 mod link;
-mod listen;
-mod log;
 mod logging;
 mod metrics;
-mod monitor;
-pub mod moving;
-mod outgoing;
-mod pause;
-mod queues;
-mod ranges;
-mod recovery;
-mod resp;
-mod script;
+pub mod migration;
+mod nats;
+mod net;
+mod pubsub;
+mod registry;
+mod replication;
 mod server;
-mod session;
 mod shard;
-mod shared_log;
+mod slots;
 mod small_map;
-mod start;
-mod stats;
-mod stop;
-mod stream;
-mod subscribers;
+mod status;
+mod storage;
 mod tasks;
-mod tls;
-mod tracking;
-mod transfer;
-mod turn;
-mod usage;
-mod wait_for;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -140,19 +110,27 @@ use tokio::sync::mpsc;
 use tokio::task::{spawn_local, yield_now};
 use tokio::time::MissedTickBehavior;
 
+use crate::client::listen;
+use crate::lifecycle::range_moves::follow_wishes;
+use crate::lifecycle::{start, stop};
+use crate::net::{limits, tls};
+use crate::replication::relay::relay_all;
+use crate::replication::{handshake, shared_log};
+use crate::shard::eviction;
+use crate::shard::saves::save_all;
+pub use cluster::{Holding, Range, numbers, slot};
 pub use config::{Config, Earlier, Former, Fsync, SettingsFile, WriteSettings, size};
 pub use http::{Http, serve_router};
 pub use logging::Level;
 use logging::Logger;
+pub use net::tls::{Tls, TlsRule, connect, unreadable};
 pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Policy};
-pub use ranges::{Holding, Range, numbers, slot};
-pub use recovery::repair;
+pub use replication::shared_log::SharedLog;
 use server::Server;
 use shard::Handle;
-pub use shared_log::SharedLog;
+pub use storage::recovery::repair;
 use tasks::{essential, spawn};
-pub use tls::{Tls, TlsRule, connect, unreadable};
 
 /// Interval of the periodic work.
 const TICK: Duration = Duration::from_millis(100);
@@ -396,8 +374,8 @@ async fn run(
         start::begin(&server, range, addresses);
     }
     spawn(essential(tls::watch_files(Rc::clone(&server))));
-    spawn(essential(ranges::relay_all(Rc::clone(&server))));
-    spawn(essential(ranges::follow_wishes(Rc::clone(&server))));
+    spawn(essential(relay_all(Rc::clone(&server))));
+    spawn(essential(follow_wishes(Rc::clone(&server))));
     stop::wait(&server, signal).await
 }
 
@@ -407,9 +385,9 @@ fn spawn_duties(server: &Rc<Handle>, addresses: mpsc::UnboundedReceiver<String>)
     spawn_local(essential(release_all(Rc::clone(server))));
     spawn(essential(tick_all(Rc::clone(server))));
     spawn(essential(eviction::make_room(Rc::clone(server))));
-    spawn(essential(moving::save_all(Rc::clone(server))));
+    spawn(essential(save_all(Rc::clone(server))));
     spawn(essential(shared_log::serve(Rc::clone(server))));
-    spawn(essential(link::dial_all(Rc::clone(server), addresses)));
+    spawn(essential(handshake::dial_all(Rc::clone(server), addresses)));
 }
 
 /// Commits the changes of each turn as one frame, and makes snapshots in chunks.

@@ -127,7 +127,7 @@ mod tests {
     fn a_state_is_reported_when_it_changes() {
         let told = Rc::new(RefCell::new(Vec::new()));
         let snapshot = Rc::clone(&told);
-        let tell = move |level, text| snapshot.borrow_mut().push(format!("{level}: {text}"));
+        let sink = move |level, text| snapshot.borrow_mut().push(format!("{level}: {text}"));
         let mut logger = Logger::new(Rc::new(sink), Level::Warning);
         for reason in ["refused", "refused", "closed"] {
             logger.link_state("oslo", reason);
@@ -136,7 +136,7 @@ mod tests {
         logger.link_state("oslo", "closed");
         logger.link_state("oslo", IN_SYNC);
         for problem in [None, Some("full"), Some("full"), None] {
-            logger.log(problem);
+            logger.wal_problem(problem);
         }
         assert_eq!(
             *told.borrow(),

@@ -7,7 +7,7 @@
 mod corpus;
 
 use peak_alloc::PeakAlloc;
-use quipu_server::decoders::{Source, examples, feed};
+use quipu_server::decoders::{FuzzSource, examples, feed};
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
@@ -16,7 +16,7 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 const PER_BYTE: usize = 1024;
 const ON_TOP: usize = 512 * 1024;
 
-fn replay(source: Source, input: &[u8]) -> usize {
+fn replay(source: FuzzSource, input: &[u8]) -> usize {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
     feed(source, input);
@@ -51,7 +51,7 @@ fn damage(honest: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
 #[test]
 fn no_bytes_make_the_server_panic_or_take_much_memory() {
     let mut rng = fastrand::Rng::with_seed(1);
-    for (name, source) in Source::ALL {
+    for (name, source) in FuzzSource::ALL {
         let inputs = [corpus::inputs(name), examples(source)].concat();
         let mut max = inputs.iter().map(|input| replay(source, input)).max();
         for _ in 0..500 {

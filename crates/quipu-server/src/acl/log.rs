@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use quipu_store::Output;
 
-use crate::info;
 use crate::server::{Client, Server};
+use crate::status::info;
 
 /// Similar events within this time have one entry, in milliseconds.
 const SIMILAR: u64 = 60_000;

@@ -16,9 +16,9 @@ use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
 use quipu_store::{Gauges, RESERVED, Replies, Reply, lean};
 
-use crate::commands::Known;
+use crate::client::commands::Known;
+use crate::cluster::{IN_SCRIPT, Range};
 use crate::config::Config;
-use crate::ranges::{IN_SCRIPT, Range};
 use crate::server::{Client, Server};
 pub(crate) use log::Log;
 use selector::Call;

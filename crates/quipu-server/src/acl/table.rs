@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use quipu_store::{Command, lean};
 
-use crate::commands::Known;
+use crate::client::commands::Known;
 
 /// The categories, in the order in which Redis lists them.
 pub(crate) const CATEGORIES: [&str; 21] = [

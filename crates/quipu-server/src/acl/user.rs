@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 
 use super::selector::{Call, Denial, Selector};
-use crate::resp::hex;
+use crate::net::resp::hex;
 
 const WRONG_HASH: &str =
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";

@@ -10,15 +10,15 @@ use tokio::sync::{mpsc, oneshot};
 use super::events::Watch;
 use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
 use super::reply::{self, Reply};
-use crate::buffers::Buffer;
-use crate::channels::{Outbox, Push};
-use crate::client::turn;
-use crate::outgoing::Outgoing;
-use crate::resp::Writer;
+use crate::client::connection::turn;
+use crate::client::session::Session;
+use crate::net::resp::Writer;
+use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::pubsub::channels::{Outbox, Push};
+use crate::registry::buffers::Buffer;
+use crate::registry::outgoing::Outgoing;
 use crate::server::{Client, Server};
-use crate::session::Session;
 use crate::shard::Handle;
-use crate::stream::{ReadEnd, WriteEnd};
 
 /// The memory that the conversion of replies to JSON may take: twice the limit of the replies, within these bounds.
 const MIN_CONVERSION: usize = 1 << 20;

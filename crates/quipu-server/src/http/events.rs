@@ -27,9 +27,9 @@ use super::leaderboards::entries;
 use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
-use crate::buffers::Buffer;
-use crate::channels::Push;
-use crate::tracking::{Mode, Scope};
+use crate::pubsub::channels::Push;
+use crate::pubsub::tracking::{Mode, Scope};
+use crate::registry::buffers::Buffer;
 
 /// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
 const WAITING: usize = 8 << 20;

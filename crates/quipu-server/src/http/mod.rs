@@ -54,11 +54,11 @@ use self::endpoint::Endpoint;
 use self::guard::Rules;
 use self::problem::Problem;
 use self::timeouts::{TimedWriter, read_body};
-use crate::buffers::{Buffer, Buffers};
-use crate::listen::admit;
+use crate::client::listen::admit;
+use crate::net::stream::{ReadEnd, open, plain};
+use crate::registry::buffers::{Buffer, Buffers};
 use crate::server::Client;
 use crate::shard::Handle;
-use crate::stream::{ReadEnd, open, plain};
 use crate::tasks::{Boxed, block_on, isolate, spawn};
 use crate::{StartError, TICK};
 

@@ -12,7 +12,7 @@ use super::call::Call;
 use super::endpoint::{Answer, Endpoint, Json, Nothing};
 use super::openapi::describe;
 use super::problem::Problem;
-use crate::metrics;
+use crate::status::prometheus;
 
 /// The state of the server.
 #[derive(Serialize, JsonSchema)]
@@ -69,7 +69,7 @@ async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn read_metrics(call: Call, _: Nothing) -> Result<Metrics, Problem> {
-    Ok(Metrics(call.desk.ask(metrics::text).await))
+    Ok(Metrics(call.desk.ask(prometheus::text).await))
 }
 
 /// The endpoint that describes all others.

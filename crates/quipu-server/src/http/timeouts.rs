@@ -13,8 +13,8 @@ use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep, timeout_at};
 
 use super::problem::Problem;
-use crate::buffers::{Buffer, Buffers};
-use crate::stream::WriteEnd;
+use crate::net::stream::WriteEnd;
+use crate::registry::buffers::{Buffer, Buffers};
 
 /// The maximum size of a request's body, in bytes.
 const MAX_BODY: usize = 64 << 20;

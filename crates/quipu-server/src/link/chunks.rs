@@ -5,7 +5,7 @@ use std::io;
 use quipu_site::{Class, Message};
 use serde_bytes::Bytes;
 
-use super::signal::Signal;
+use crate::net::signal::Signal;
 
 /// The maximum size of a message in chunks, in bytes. It exceeds every record of a data directory.
 const MAX_MESSAGE: u64 = 16 << 30;
@@ -15,7 +15,7 @@ const PREFIX: usize = 128;
 
 /// The incomplete messages from one site.
 #[derive(Default)]
-pub(super) struct Chunks {
+pub(crate) struct Chunks {
     partial: [Vec<u8>; Class::COUNT],
     /// The beginning of a frame from an earlier link.
     interrupted: Vec<u8>,
@@ -23,19 +23,20 @@ pub(super) struct Chunks {
 
 impl Chunks {
     /// Adds a chunk. Returns the message if it is complete.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         class: u8,
         offset: u64,
         length: u64,
         bytes: &[u8],
     ) -> io::Result<Option<Vec<u8>>> {
-        let partial = self.partial.get_mut(usize::from(class)).ok_or_else(super::damaged)?;
+        let partial =
+            self.partial.get_mut(usize::from(class)).ok_or_else(crate::replication::handshake::damaged)?;
         if partial.is_empty() && offset > 0 {
             *partial = std::mem::take(&mut self.interrupted);
         }
         if offset != partial.len() as u64 || offset + bytes.len() as u64 > length || length > MAX_MESSAGE {
-            return Err(super::damaged());
+            return Err(crate::replication::handshake::damaged());
         }
         let rest = usize::try_from(length - offset).map_err(io::Error::other)?;
         partial.try_reserve_exact(rest).map_err(io::Error::other)?;
@@ -44,7 +45,7 @@ impl Chunks {
     }
 
     /// Keeps only what the next link can continue. A frame would otherwise never cross a link that breaks often.
-    pub(super) fn interrupt(&mut self) {
+    pub(crate) fn interrupt(&mut self) {
         let data = std::mem::take(&mut self.partial[Class::Data as usize]);
         if Message::is_frame(&data) && data.len() > self.interrupted.len() {
             self.interrupted = data;
@@ -53,16 +54,16 @@ impl Chunks {
     }
 
     /// Returns the request to continue the interrupted frame, if there is one.
-    pub(super) fn resume(&self) -> Option<Signal<'_>> {
+    pub(crate) fn resume(&self) -> Option<Signal<'_>> {
         let prefix = Bytes::new(self.interrupted.get(..PREFIX)?);
         Some(Signal::Resume { prefix, received: self.interrupted.len() as u64 })
     }
 
-    pub(super) fn drop_interrupted(&mut self) {
+    pub(crate) fn drop_interrupted(&mut self) {
         self.interrupted = Vec::new();
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.interrupted.capacity() + self.partial.iter().map(Vec::capacity).sum::<usize>()
     }
 }

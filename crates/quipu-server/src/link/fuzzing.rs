@@ -1,8 +1,8 @@
 //! Arbitrary bytes as signals, for the fuzz target `link`.
 
 use super::chunks::Chunks;
-use super::missed::Missed;
-use super::signal::Signal;
+use crate::net::signal::Signal;
+use crate::pubsub::missed::Missed;
 
 /// Longer messages are left out, because their first chunk reserves their whole length.
 const MAX_LENGTH: u64 = 1 << 16;

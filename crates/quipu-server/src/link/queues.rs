@@ -6,11 +6,11 @@ use std::io;
 use quipu_site::Class;
 use serde_bytes::Bytes;
 
-use super::signal::Signal;
-use crate::transfer::frame;
+use crate::net::framing::frame;
+use crate::net::signal::Signal;
 
 /// The size of a chunk, and of a class's turn, in bytes.
-pub(super) const CHUNK: usize = 16 << 10;
+pub(crate) const CHUNK: usize = 16 << 10;
 
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
@@ -30,7 +30,7 @@ struct SendQueue {
 
 /// The queues of one link.
 #[derive(Default)]
-pub(super) struct SendQueues {
+pub(crate) struct SendQueues {
     by_class: [SendQueue; Class::COUNT],
     /// The index in [`SHARING`] of the class whose turn is next.
     turn: usize,
@@ -43,11 +43,11 @@ pub(super) struct SendQueues {
 }
 
 impl SendQueues {
-    pub(super) fn new(has_chunks: bool) -> Self {
+    pub(crate) fn new(has_chunks: bool) -> Self {
         Self { sends_whole: !has_chunks, ..Self::default() }
     }
 
-    pub(super) fn push(&mut self, class: Class, message: Vec<u8>) {
+    pub(crate) fn push(&mut self, class: Class, message: Vec<u8>) {
         let queue = &mut self.by_class[class as usize];
         queue.memory += memory_of(&message);
         queue.small += small_memory_of(&message);
@@ -55,25 +55,25 @@ impl SendQueues {
     }
 
     /// Returns true if messages of a class wait to be sent.
-    pub(super) fn has(&self, class: Class) -> bool {
+    pub(crate) fn has(&self, class: Class) -> bool {
         !self.by_class[class as usize].messages.is_empty()
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_class.iter().all(|queue| queue.messages.is_empty())
     }
 
     /// Returns the memory of a class, in bytes.
-    pub(super) const fn memory_of(&self, class: Class) -> usize {
+    pub(crate) const fn memory_of(&self, class: Class) -> usize {
         self.by_class[class as usize].memory
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.by_class.iter().map(|queue| queue.memory).sum()
     }
 
     /// Returns the memory of the messages of at most one chunk, except Pub/Sub.
-    pub(super) fn small_memory(&self) -> usize {
+    pub(crate) fn small_memory(&self) -> usize {
         [Class::Heartbeat, Class::Request, Class::Data]
             .map(|class| self.by_class[class as usize].small)
             .iter()
@@ -81,12 +81,12 @@ impl SendQueues {
     }
 
     /// Skips the first `received` bytes of the frame that begins with `prefix`, when its turn comes.
-    pub(super) fn resume(&mut self, prefix: &[u8], received: u64) {
+    pub(crate) fn resume(&mut self, prefix: &[u8], received: u64) {
         self.resume = usize::try_from(received).ok().map(|received| (prefix.to_vec(), received));
     }
 
     /// Takes all heartbeats and about `room` bytes of other messages. `position` is the number of bytes sent so far.
-    pub(super) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
+    pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
         let mut batch = Vec::new();
         while self.has(Class::Heartbeat) {
             batch = self.append(Class::Heartbeat, batch, position)?;
@@ -103,7 +103,7 @@ impl SendQueues {
     }
 
     /// Frees the Pub/Sub messages before a position of the link.
-    pub(super) fn acknowledge(&mut self, received: u64) {
+    pub(crate) fn acknowledge(&mut self, received: u64) {
         while let Some((_, message)) = self.unacked.pop_front_if(|(end, _)| *end <= received) {
             self.by_class[Class::PubSub as usize].memory -= memory_of(&message);
         }
@@ -113,7 +113,7 @@ impl SendQueues {
     }
 
     /// Returns the Pub/Sub messages that the other end has not acknowledged.
-    pub(super) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn undelivered(&self) -> impl Iterator<Item = &[u8]> {
         let sent = self.unacked.iter().map(|(_, message)| message);
         sent.chain(&self.by_class[Class::PubSub as usize].messages).map(Vec::as_slice)
     }

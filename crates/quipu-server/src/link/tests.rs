@@ -4,9 +4,9 @@ use quipu_site::{Class, Message};
 use serde_bytes::Bytes;
 
 use super::chunks::Chunks;
-use super::missed::Missed;
 use super::queues::{CHUNK, SendQueues};
-use super::signal::Signal;
+use crate::net::signal::Signal;
+use crate::pubsub::missed::Missed;
 
 fn frame(size: usize) -> Vec<u8> {
     let mut rng = fastrand::Rng::with_seed(size as u64);

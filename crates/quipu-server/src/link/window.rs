@@ -14,7 +14,7 @@ const MAX_WINDOW: u64 = 32 << 20;
 const SLACK: u64 = 200;
 
 /// The bytes in flight in one direction. Times are those of the steady clock, in milliseconds.
-pub(super) struct Window {
+pub(crate) struct Window {
     sent: u64,
     acked: u64,
     /// The recent acknowledgements: the time of each, and the value of `acked` before it.
@@ -26,7 +26,7 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) const fn new(now: u64) -> Self {
+    pub(crate) const fn new(now: u64) -> Self {
         Self {
             sent: 0,
             acked: 0,
@@ -38,30 +38,30 @@ impl Window {
     }
 
     /// Returns the number of bytes sent since the handshake.
-    pub(super) const fn sent(&self) -> u64 {
+    pub(crate) const fn sent(&self) -> u64 {
         self.sent
     }
 
     /// Returns the time since the other end last acknowledged new bytes.
-    pub(super) const fn stalled_for(&self, now: u64) -> u64 {
+    pub(crate) const fn stalled_for(&self, now: u64) -> u64 {
         now.saturating_sub(self.last_progress)
     }
 
     /// Returns the number of bytes that may be sent now.
-    pub(super) fn room(&mut self, now: u64) -> usize {
+    pub(crate) fn room(&mut self, now: u64) -> usize {
         self.trim(now);
         let delivered = self.history.front().map_or(0, |(_, before)| self.acked - before);
         let room = (MIN_WINDOW + delivered).min(MAX_WINDOW).saturating_sub(self.sent - self.acked);
         usize::try_from(room).unwrap_or(usize::MAX)
     }
 
-    pub(super) fn send(&mut self, bytes: usize, now: u64) {
+    pub(crate) fn send(&mut self, bytes: usize, now: u64) {
         self.sent += bytes as u64;
         self.probe.get_or_insert((self.sent, now));
     }
 
     /// Notes that the other end has processed this many bytes since the handshake.
-    pub(super) fn acknowledge(&mut self, received: u64, now: u64) {
+    pub(crate) fn acknowledge(&mut self, received: u64, now: u64) {
         let received = received.min(self.sent);
         if received <= self.acked {
             return;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::moving::backup;
+use quipu_server::migration::backup;
 
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, say};

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use quipu_server::moving::{Import, ImportError, Summary, connect, import_files, with_slots};
+use quipu_server::migration::{Import, ImportError, Summary, connect, import_files, with_slots};
 
 use super::connection::Connection;
 use super::sites::Server;

@@ -1,0 +1,103 @@
+//! `MEMORY` about the server. `MEMORY USAGE` is a command of the store.
+
+use std::fmt::Write as _;
+
+use quipu_store::{DATABASES, Output};
+
+use crate::client::session::Session;
+use crate::server::Server;
+use crate::status::memory::MemoryUsage;
+
+/// Approximate size of a key in the table, and of an expiry.
+const KEY: usize = 46;
+const EXPIRY: usize = 20;
+
+/// Minimum memory about which `DOCTOR` says something.
+const SMALL: u64 = 5 << 20;
+
+pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    let memory = MemoryUsage::of(server);
+    let (keys, out) = (server.site.store.len() as u64, &mut session.out);
+    let databases: Vec<_> =
+        (0..DATABASES).map(|database| (database, server.site.store.keys_in(database))).collect();
+    let databases: Vec<_> = databases.into_iter().filter(|(_, (keys, _))| *keys > 0).collect();
+    let net = memory.used.saturating_sub(memory.startup);
+    let share = |part: u64, whole: u64| part as f64 * 100.0 / whole.max(1) as f64;
+    let sizes = [
+        ("peak.allocated", memory.peak),
+        ("total.allocated", memory.used),
+        ("startup.allocated", memory.startup),
+        ("clients.slaves", memory.links),
+        ("clients.normal", memory.clients),
+        ("aof.buffer", memory.log),
+        ("overhead.total", memory.overhead()),
+        ("keys.count", keys),
+        ("keys.bytes-per-key", net.checked_div(keys).unwrap_or(0)),
+        ("dataset.bytes", memory.content()),
+        ("allocator.allocated", memory.allocated),
+        ("allocator.resident", memory.resident),
+        ("fragmentation.bytes", memory.resident.saturating_sub(memory.allocated)),
+    ];
+    let shares = [
+        ("dataset.percentage", share(memory.content(), net)),
+        ("peak.percentage", share(memory.used, memory.peak)),
+        ("fragmentation", memory.fragmentation()),
+    ];
+    let integer = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    out.map(sizes.len() + shares.len() + databases.len());
+    for (name, value) in sizes {
+        out.bulk(name.as_bytes());
+        out.integer(integer(value));
+    }
+    for (name, value) in shares {
+        out.bulk(name.as_bytes());
+        out.double(value);
+    }
+    for (database, (keys, expiring)) in databases {
+        out.bulk(format!("db.{database}").as_bytes());
+        out.map(2);
+        for (name, size) in [("main", keys * KEY), ("expires", expiring * EXPIRY)] {
+            out.bulk(format!("overhead.hashtable.{name}").as_bytes());
+            out.integer(integer(size as u64));
+        }
+    }
+}
+
+/// Explains what takes more memory than it should.
+pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    let (memory, store) = (MemoryUsage::of(server), &server.site.store);
+    let (clients, limit) = (server.clients.len().max(1) as u64, server.config.max_memory);
+    let gone = store.remembered().saturating_sub(store.len());
+    let away = server.site.peers().filter(|(_, peer)| !peer.is_linked()).count();
+    let findings = [
+        (limit > 0 && memory.used > limit / 10 * 9, "Memory is nearly full. Raise --maxmemory, or choose an eviction policy (maxmemory-policy).".to_owned()),
+        (memory.peak > memory.used / 2 * 3, format!("Peak memory use was {} MB. Memory returns to the system only after a restart, but is reused for new data.", memory.peak >> 20)),
+        (memory.fragmentation() > 1.5 && memory.resident > memory.allocated + (10 << 20), "Memory is fragmented: the process holds much more than it uses. This follows a peak, or many changes of size. A restart frees it.".to_owned()),
+        (memory.clients / clients > 200 << 10, "Clients have large buffers: they send long pipelines, or do not read what they have subscribed to. CLIENT LIST shows them.".to_owned()),
+        (gone > store.len() / 4 + 1000, format!("{gone} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
+    ];
+    let mut text = String::new();
+    if memory.used < SMALL {
+        text.push_str("The server uses very little memory.\n");
+    }
+    for (_, finding) in findings.iter().filter(|(is_true, _)| *is_true && memory.used >= SMALL) {
+        // Writing to a string does not fail.
+        let _ = writeln!(text, "- {finding}");
+    }
+    session.out.text(if text.is_empty() { b"No problem was found.\n" } else { text.as_bytes() });
+}
+
+/// Frees the changes that are kept for other sites, which can read them from the disk.
+pub(super) fn purge(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    server.wal.free_frames(u64::MAX);
+    session.out.status("OK");
+}
+
+pub(super) fn malloc_stats(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    session.out.bulk(b"Stats not supported for the current allocator");
+}
+
+pub(super) fn help(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
+    let title = "MEMORY <subcommand> [<arg> ...]. Subcommands are:";
+    session.out.lines(&[title, "DOCTOR", "MALLOC-STATS", "PURGE", "STATS", "USAGE"]);
+}

@@ -1,0 +1,484 @@
+//! The connection of one client.
+
+use std::fs::File;
+use std::future::pending;
+use std::io::{self, Read};
+use std::rc::Rc;
+use std::time::Duration;
+
+use quipu_store::Output;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
+
+use crate::client::commands::Known;
+use crate::client::pipeline::{OUTPUT, Stop, execute};
+use crate::client::script;
+use crate::client::session::Session;
+use crate::client::wait_for::WaitFor;
+use crate::cluster::Touched;
+use crate::net::hello::first_message;
+use crate::net::limits::set_keepalive;
+use crate::net::stream::{ReadEnd, open};
+use crate::pubsub::channels::Outbox;
+use crate::pubsub::congestion::wait_for_room;
+use crate::registry::buffers::Buffer;
+use crate::registry::outgoing::Outgoing;
+use crate::replication::handshake;
+use crate::replication::handshake::Transport;
+use crate::server::{Block, Client, Server};
+use crate::shard::Handle;
+use crate::status::prometheus;
+use crate::tasks::isolate;
+
+/// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
+/// given the password does not read its replies.
+const INPUT: usize = 1 << 20;
+
+/// Initial size of the buffer for input. It grows with longer commands and pipelines.
+const INPUT_BEGIN: usize = 4 << 10;
+
+/// Longest command, and most input that is read while a client does not read its replies. In bytes, as in Redis.
+const COMMAND: usize = 1 << 30;
+
+/// Time in which a connection beyond the most clients must turn out to be that of a site.
+const HURRY: Duration = Duration::from_millis(200);
+
+/// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
+const LATE: u64 = 2000;
+
+/// The reason for which a conversation ends.
+enum ConnectionEnd {
+    Left,
+    /// The other end is a site that requests a link.
+    Link(Vec<u8>),
+}
+
+/// Serves one client until it disconnects.
+pub(crate) async fn serve(
+    server: Rc<Handle>,
+    socket: TcpStream,
+    is_encrypted: bool,
+    client: Rc<Client>,
+) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    set_keepalive(&socket, server.borrow().tcp_keepalive)?;
+    let acceptor = server.borrow().keys.acceptor.clone();
+    let opened = tokio::select! {
+        opened = open(socket, acceptor, is_encrypted) => opened,
+        () = client.killed.notified() => Err(io::ErrorKind::ConnectionAborted.into()),
+    };
+    let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().remove_client(&client))?;
+    let (sender, messages) = mpsc::unbounded_channel();
+    let is_open = server.borrow().acl.users.is_open();
+    let outbox = Outbox { client: Rc::clone(&client), messages: sender.clone() };
+    // It was empty.
+    let _ = client.messages.set(sender);
+    let outgoing = Rc::new(Outgoing::new(writer, outbox.clone()));
+    let range = server.borrow().first();
+    let mut session = Session::new(outbox, messages, is_open, range);
+    let end = tokio::select! {
+        end = isolate(converse(&server, &mut session, &mut reader, &outgoing)) => end.unwrap_or_else(|| {
+            server.borrow_mut().report_panic(&client);
+            Ok(ConnectionEnd::Left)
+        }),
+        () = client.killed.notified() => Ok(ConnectionEnd::Left),
+    };
+    if server.borrow().is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
+        Box::pin(crate::lifecycle::stop::flush(&mut session, &mut reader, &outgoing)).await;
+    }
+    {
+        let mut server = server.borrow_mut();
+        session.reset(&mut server);
+        server.remove_client(&client);
+    }
+    let (end, Some(outgoing)) = (end?, Rc::into_inner(outgoing)) else { return Ok(()) };
+    match end {
+        ConnectionEnd::Left => outgoing.into_socket().close().await,
+        ConnectionEnd::Link(hello) => {
+            let way = Transport::Socket(reader.session().copied());
+            handshake::accept(server, reader, outgoing.into_socket(), way, hello).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a connection with an error because there are too many clients, unless another site has made it.
+pub(crate) async fn refuse(
+    server: Rc<Handle>,
+    socket: TcpStream,
+    is_encrypted: bool,
+    problem: &str,
+) -> io::Result<()> {
+    let acceptor = server.borrow().keys.acceptor.clone();
+    let (mut reader, mut writer) = open(socket, acceptor, is_encrypted).await?;
+    let mut input = Vec::with_capacity(INPUT_BEGIN);
+    let first = async {
+        while input.len() < INPUT_BEGIN && first_message(&input).is_none() {
+            if reader.read_buf(&mut input).await? == 0 {
+                break;
+            }
+        }
+        io::Result::Ok(())
+    };
+    // A site sends its first message at once.
+    let _ = timeout(HURRY, first).await;
+    if let Some(hello) = first_message(&input) {
+        let way = Transport::Socket(reader.session().copied());
+        return handshake::accept(server, reader, writer, way, hello).await;
+    }
+    writer.write_all(format!("-{problem}\r\n").as_bytes()).await?;
+    writer.close().await;
+    Ok(())
+}
+
+async fn converse(
+    server: &Rc<Handle>,
+    session: &mut Session,
+    reader: &mut ReadEnd,
+    outgoing: &Rc<Outgoing>,
+) -> io::Result<ConnectionEnd> {
+    let (mut input, mut needed) = (Vec::with_capacity(INPUT_BEGIN), 1);
+    loop {
+        session.client.idle_seconds.set(Some(0));
+        let message = tokio::select! {
+            read = read(reader, &mut input, needed, &session.client) => if read? == 0 {
+                // The client may still read.
+                outgoing.finish().await?;
+                return Ok(ConnectionEnd::Left);
+            } else {
+                None
+            },
+            message = session.messages.recv() => message,
+        };
+        finish(session, reader, outgoing, &mut input).await?;
+        session.client.idle_seconds.set(None);
+        if let Some(message) = message {
+            session.out.set_limit(server.borrow().reply_limit(&session.client));
+            session.deliver(&message);
+            while !session.out.has_reached(OUTPUT)
+                && let Ok(message) = session.messages.try_recv()
+            {
+                session.deliver(&message);
+            }
+            if session.out.is_full() {
+                session.client.is_over_output_limit.set(true);
+                return Ok(ConnectionEnd::Left);
+            }
+            outgoing.take(&mut session.out.bytes);
+            finish(session, reader, outgoing, &mut input).await?;
+        }
+        if input.len() < needed {
+            continue;
+        }
+        if input.starts_with(b"GET /metrics ") {
+            outgoing.take(&mut prometheus::response(&mut server.borrow_mut(), &session.client));
+            outgoing.finish().await?;
+            return Ok(ConnectionEnd::Left);
+        }
+        if let Some(hello) = first_message(&input) {
+            return Ok(ConnectionEnd::Link(hello));
+        }
+        match turn(server, session, reader, outgoing, &mut input).await? {
+            Some(more) if more <= COMMAND => needed = more,
+            _ => {
+                outgoing.finish().await?;
+                return Ok(ConnectionEnd::Left);
+            }
+        }
+    }
+}
+
+/// Executes all complete commands in the input. Returns the length of input that the next command needs, or `None` if
+/// the connection ends.
+pub(crate) async fn turn(
+    server: &Rc<Handle>,
+    session: &mut Session,
+    reader: &mut ReadEnd,
+    outgoing: &Rc<Outgoing>,
+    input: &mut Vec<u8>,
+) -> io::Result<Option<usize>> {
+    server.borrow_mut().set_time();
+    session.client.heard.set(server.borrow().site.store.now());
+    let mut done = 0;
+    loop {
+        session.client.buffers.wait_for_evictions().await;
+        let stop = {
+            let mut server = server.borrow_mut();
+            session.out.set_limit(outgoing.room(server.reply_limit(&session.client)));
+            let (executed, stop) = execute(&mut server, session, &input[done..]);
+            done += executed;
+            server.stats.input += executed as u64;
+            reply(&mut server, session, outgoing);
+            stop
+        };
+        // The client can have moved to another shard.
+        let server = &server.of(session.range);
+        // Removing the commands after each stop would move a long input too often.
+        if done > input.len() / 2 || matches!(stop, Stop::Incomplete(_)) {
+            input.drain(..done);
+            input.shrink_to(INPUT);
+            done = 0;
+            session.client.buffers.set(Buffer::Input, input.len());
+        }
+        match stop {
+            _ if session.out.is_full() => {
+                session.client.is_over_output_limit.set(true);
+                return Ok(None);
+            }
+            Stop::Incomplete(more) => return Ok(Some(more)),
+            Stop::Close => return Ok(None),
+            Stop::Full => {
+                finish(session, reader, outgoing, input).await?;
+                yield_now().await;
+            }
+            Stop::Script(mut script) => loop {
+                // Clients whose input has arrived get their turn.
+                yield_now().await;
+                let mut server = server.borrow_mut();
+                if session.continue_script(&mut server, &mut script) {
+                    session.end_late_reply();
+                    reply(&mut server, session, outgoing);
+                    break;
+                }
+            },
+            Stop::Retry => {
+                let was_backlogged = server.borrow().is_backlogged.get();
+                finish(session, reader, outgoing, input).await?;
+                if session.client.is_throttled.take() {
+                    wait_for_room(server).await;
+                } else if !was_backlogged || server.borrow().is_backlogged.get() {
+                    hold(server, &session.client, reader, input).await?;
+                }
+                server.borrow_mut().set_time();
+            }
+            Stop::Wait(wait_for, millis) => {
+                finish(session, reader, outgoing, input).await?;
+                wait(server, &session.client, &wait_for, millis, reader, input).await?;
+                let block = session.client.block.take();
+                if server.borrow_mut().has_late_answer(&wait_for) {
+                    wait(server, &session.client, &wait_for, LATE, reader, input).await?;
+                    session.client.block.take();
+                }
+                let file = answer(&mut server.borrow_mut(), session, &wait_for, block);
+                if let Some(file) = file {
+                    send_file(session, reader, outgoing, input, file).await?;
+                    return Ok(None);
+                }
+            }
+        }
+    }
+}
+
+/// Replies after a wait. Returns a file that must follow.
+fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block: Block) -> Option<File> {
+    let start = session.out.bytes.len();
+    if block == Block::Failed && !wait_for.has_reply(server) {
+        // The key's range can have moved to another server.
+        let key = session.asked.as_ref().map(|(_, task)| &task.key[..]);
+        let moved = server.misplaced_keys(&session.client, key);
+        session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
+    } else {
+        wait_for.answer(server, &mut session.out);
+    }
+    if session.out.bytes.get(start) == Some(&b'-') {
+        server.usage.note_error(&session.out.bytes[start..]);
+        if let Some(command) = Known::find(&[session.client.command.get().as_bytes()]) {
+            server.usage.fail(command);
+        }
+    }
+    if session.asked.is_some() {
+        session.end_request(server, wait_for);
+    }
+    session.end_late_reply();
+    server.saves.opened.take()
+}
+
+/// Sends a file after the replies.
+async fn send_file(
+    session: &mut Session,
+    reader: &mut ReadEnd,
+    outgoing: &Outgoing,
+    input: &mut Vec<u8>,
+    mut file: File,
+) -> io::Result<()> {
+    loop {
+        outgoing.take(&mut session.out.bytes);
+        finish(session, reader, outgoing, input).await?;
+        session.out.bytes.clear();
+        if Read::by_ref(&mut file).take(OUTPUT as u64).read_to_end(&mut session.out.bytes)? == 0 {
+            return Ok(());
+        }
+    }
+}
+
+/// Hands over the replies. They are sent once the changes that they depend on are durable.
+fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
+    if !session.touched.is_empty() {
+        return reply_for_several(server, session, outgoing);
+    }
+    if std::mem::take(&mut session.has_written) {
+        server.changed.notify_one();
+    }
+    if !session.out.bytes.is_empty() {
+        server.stats.output += session.out.bytes.len() as u64;
+        outgoing.take(&mut session.out.bytes);
+        server.reply(outgoing, session.wrote);
+        server.enforce_budget();
+    }
+}
+
+/// Does the same with replies that depend on several shards.
+#[cold]
+fn reply_for_several(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
+    let wrote = session.wrote;
+    session.leave_shard();
+    server.stats.output += session.out.bytes.len() as u64;
+    let has_replies = !session.out.bytes.is_empty();
+    if has_replies {
+        outgoing.take(&mut session.out.bytes);
+        outgoing.hold();
+    }
+    for Touched { range, wrote, has_written } in session.touched.drain(..) {
+        if server.enter(range) {
+            if has_written {
+                server.changed.notify_one();
+            }
+            if has_replies {
+                server.hold_reply(outgoing, wrote);
+            }
+        }
+    }
+    server.enter(session.range);
+    session.wrote = wrote;
+    if has_replies {
+        outgoing.release();
+        server.enforce_budget();
+    }
+}
+
+/// Waits until everything was sent. Keeps reading if the client does not read: it may write a whole pipeline first.
+async fn finish(
+    session: &Session,
+    reader: &mut ReadEnd,
+    outgoing: &Outgoing,
+    input: &mut Vec<u8>,
+) -> io::Result<()> {
+    outgoing.released().await;
+    if outgoing.is_done() {
+        return Ok(());
+    }
+    let max = if session.is_authorized { COMMAND } else { INPUT };
+    let read = async {
+        match read_ahead(reader, input, max, &session.client).await {
+            // The client may still read.
+            Ok(()) => pending().await,
+            Err(error) => error,
+        }
+    };
+    tokio::select! {
+        sent = outgoing.finish() => sent,
+        error = read => Err(error),
+    }
+}
+
+/// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Returns an error if the client disconnects.
+async fn hold(
+    server: &Rc<Handle>,
+    client: &Client,
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+) -> io::Result<()> {
+    let (pause, has_script, backlog_cleared) = {
+        let server = server.borrow();
+        (server.pause.clone(), server.has_script(), Rc::clone(&server.backlog_cleared))
+    };
+    let Some(pause) = pause.filter(|_| !has_script) else {
+        tokio::select! { () = sleep(script::PAUSE) => {}, () = backlog_cleared.notified() => {} }
+        return Ok(());
+    };
+    tokio::select! {
+        () = pause.over() => Ok(()),
+        read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
+    }
+}
+
+/// Waits until a goal is reached, the time is over or `CLIENT UNBLOCK` ends it. Returns an error if the client disconnects.
+async fn wait(
+    server: &Rc<Handle>,
+    client: &Client,
+    wait_for: &WaitFor,
+    millis: u64,
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+) -> io::Result<()> {
+    let (mut confirmed, mut news) = {
+        let server = server.borrow();
+        (server.confirmed.subscribe(), server.news.subscribe())
+    };
+    // The news of all clients would wake those that wait for elements too often.
+    let needs_news = !matches!(wait_for, WaitFor::Element(_));
+    let is_over = || {
+        wait_for.is_reached(&server.borrow()) || matches!(client.block.get(), Block::TimedOut | Block::Failed)
+    };
+    let over = async {
+        while !is_over() {
+            // Both senders live as long as the server.
+            tokio::select! {
+                _ = confirmed.changed(), if needs_news => {},
+                _ = news.changed(), if needs_news => {},
+                () = client.unblocked.notified() => {},
+            }
+        }
+    };
+    let timeout = async {
+        match millis {
+            0 => pending().await,
+            _ => sleep(Duration::from_millis(millis)).await,
+        }
+    };
+    if wait_for.can_time_out() {
+        client.block.set(Block::Waits);
+    }
+    tokio::select! {
+        biased;
+        // A client that has gone takes no element.
+        read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
+        () = over => Ok(()),
+        () = timeout => Ok(()),
+    }
+}
+
+/// Keeps reading until the client sends no more. Pauses for ever once the input has the size `max`.
+async fn read_ahead(
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+    max: usize,
+    client: &Client,
+) -> io::Result<()> {
+    while input.len() < max {
+        if read(reader, input, max, client).await? == 0 {
+            return Ok(());
+        }
+    }
+    pending().await
+}
+
+/// Reads once. A large buffer grows towards the size `needed` in smaller steps than a `Vec` takes by itself.
+async fn read(
+    reader: &mut ReadEnd,
+    input: &mut Vec<u8>,
+    needed: usize,
+    client: &Client,
+) -> io::Result<usize> {
+    let length = input.len();
+    if length == input.capacity() && length >= INPUT {
+        let more = needed.saturating_sub(length).clamp(length / 4, length);
+        input.try_reserve_exact(more).map_err(|_| io::ErrorKind::OutOfMemory)?;
+    }
+    let count = reader.read_buf(input).await?;
+    client.buffers.set(Buffer::Input, input.len());
+    Ok(count)
+}

@@ -1,0 +1,124 @@
+//! New connections.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::spawn_local;
+use tokio::time::sleep;
+
+use crate::acl::DEFAULT;
+use crate::client::connection;
+use crate::logging::Level;
+use crate::registry::buffers::Buffers;
+use crate::server::Client;
+use crate::shard::Handle;
+use crate::{Config, StartError, TICK};
+
+/// Number of further ports that are tried if the requested one is in use.
+const PORTS: u16 = 100;
+
+/// Listens on all addresses. Returns the listeners, each with true if it accepts only encrypted connections, and the port
+/// at which other sites reach this one.
+pub(crate) async fn listen(config: &Config) -> Result<(Vec<(TcpListener, bool)>, u16), StartError> {
+    let mut all = Vec::new();
+    if let Some(port) = config.tls.port {
+        let (listeners, port) = listen_on(&config.bind, port).await?;
+        all.extend(listeners.into_iter().map(|listener| (listener, true)));
+        if config.has_only_tls() {
+            return Ok((all, port));
+        }
+    }
+    let (listeners, port) = listen_plain(config).await?;
+    all.extend(listeners.into_iter().map(|listener| (listener, false)));
+    Ok((all, port))
+}
+
+/// Listens on the ordinary port, or on the next free one.
+async fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
+    let last = if config.or_next_port { config.port.saturating_add(PORTS) } else { config.port };
+    let mut port = config.port;
+    loop {
+        match listen_on(&config.bind, port).await {
+            Err(StartError::Listen { error, .. })
+                if error.kind() == io::ErrorKind::AddrInUse && port < last =>
+            {
+                port += 1;
+            }
+            other => return other,
+        }
+    }
+}
+
+async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListener>, u16), StartError> {
+    let mut listeners = Vec::new();
+    for address in addresses {
+        let address = SocketAddr::new(*address, port);
+        let failed = |error| StartError::Listen { address, error };
+        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        port = listener.local_addr().map_err(failed)?.port();
+        listeners.push(listener);
+    }
+    Ok((listeners, port))
+}
+
+pub(crate) async fn accept_all(server: Rc<Handle>, listener: TcpListener, is_encrypted: bool) {
+    loop {
+        let Ok((socket, address)) = listener.accept().await else {
+            // The process is out of file descriptors. Some will soon be free again.
+            sleep(TICK).await;
+            continue;
+        };
+        let client = admit(&server, &socket, address);
+        let server = Rc::clone(&server);
+        // An error of one client's connection has no effect on others.
+        spawn_local(async move {
+            match client {
+                Ok(client) => connection::serve(server, socket, is_encrypted, client).await.ok(),
+                Err(problem) => connection::refuse(server, socket, is_encrypted, problem).await.ok(),
+            }
+        });
+    }
+}
+
+/// Registers a client. Returns the error if there are too many.
+pub(crate) fn admit(
+    server: &Rc<Handle>,
+    socket: &TcpStream,
+    address: SocketAddr,
+) -> Result<Rc<Client>, &'static str> {
+    let mut server = server.borrow_mut();
+    server.stats.connections += 1;
+    let max = server.config.max_clients_per_address;
+    let is_same = |client: &&Rc<Client>| client.ip == Some(address.ip());
+    let problem = if server.clients.len() >= server.config.max_clients {
+        "ERR max number of clients reached"
+    } else if max > 0 && server.clients.values().filter(is_same).count() >= max {
+        "ERR max number of clients from this address reached"
+    } else {
+        ""
+    };
+    if !problem.is_empty() {
+        server.stats.refused += 1;
+        return Err(problem);
+    }
+    server.last_client += 1;
+    let (id, since) = (server.last_client, server.site.store.now());
+    let local = socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string());
+    let client = Client {
+        id,
+        address: address.to_string(),
+        ip: Some(address.ip()),
+        local,
+        since,
+        user: DEFAULT.to_owned().into(),
+        heard: since.into(),
+        buffers: Buffers::new(&server.budget),
+        ..Client::default()
+    };
+    let client = Rc::new(client);
+    server.logger.log(Level::Verbose, format!("client {id} connected from {address}"));
+    server.clients.insert(id, Rc::clone(&client));
+    Ok(client)
+}

@@ -1,0 +1,166 @@
+//! The execution of the commands in a client's input.
+
+use quipu_store::{Output, Script};
+use smallvec::SmallVec;
+
+use crate::client::session::{After, Session};
+use crate::client::wait_for::WaitFor;
+use crate::net::resp::{Args, Request, parse, parse_similar};
+use crate::server::Server;
+
+/// Maximum number of commands that are read before the first of them is executed.
+const AHEAD: usize = 32;
+
+/// Replies are sent when they have grown to this size, even if more commands wait.
+pub(crate) const OUTPUT: usize = 1 << 20;
+
+/// Other clients get their turn after this many bytes of commands. More are not read ahead either.
+const SHARE: usize = 1 << 18;
+
+/// The reason for which the execution stops.
+pub(crate) enum Stop {
+    /// The next command is incomplete. It has at least this many bytes.
+    Incomplete(usize),
+    /// The replies must be sent, and other clients served, before more commands are executed.
+    Full,
+    /// The client waits for a goal, or until a time in milliseconds is over.
+    Wait(WaitFor, u64),
+    /// A script continues.
+    Script(Box<Script>),
+    /// The next command waits for a script of another client, for the disk, or for the end of a pause.
+    Retry,
+    /// The connection ends.
+    Close,
+}
+
+impl Stop {
+    /// Returns the length of the input that is done after a command of a length.
+    const fn taken(&self, length: usize) -> usize {
+        if matches!(self, Self::Retry) { 0 } else { length }
+    }
+}
+
+/// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
+pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
+    let (mut at, mut commands) = (0, SmallVec::new());
+    if !server.enter(session.range) {
+        session.lose_shard(server);
+    }
+    while at < input.len() {
+        if at >= SHARE {
+            return (at, Stop::Full);
+        }
+        server.make_room();
+        read_ahead(&input[at..], session.is_authorized, &mut commands);
+        if commands.is_empty() {
+            session.client.input.set(input.len() - at);
+            let (length, result) = execute_other(server, session, &input[at..]);
+            if let Err(stop) = result {
+                return (at + stop.taken(length), stop);
+            }
+            at += length;
+        }
+        let arg = |args: &Args<'a>, index| args.get(index).copied().unwrap_or_default();
+        if !server.is_divided() {
+            let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
+            server.site.store.find_cells(names);
+        }
+        for (index, (args, length)) in commands.iter().enumerate() {
+            session.client.input.set(input.len() - at);
+            if !server.is_divided() {
+                server.site.store.expect_cell(index);
+            }
+            if *length > server.max_bulk && args.iter().any(|arg| arg.len() > server.max_bulk) {
+                session.out.error("ERR Protocol error: invalid bulk length");
+                return (at, Stop::Close);
+            }
+            if let Err(stop) = execute_one(server, session, args) {
+                return (at + stop.taken(*length), stop);
+            }
+            at += length;
+        }
+    }
+    (at, Stop::Incomplete(1))
+}
+
+/// Reads the next commands, with their lengths.
+fn read_ahead<'a>(
+    mut input: &'a [u8],
+    is_authorized: bool,
+    commands: &mut SmallVec<[(Args<'a>, usize); AHEAD]>,
+) {
+    commands.clear();
+    // The password changes the limits for later commands.
+    let max = if is_authorized { AHEAD } else { 1 };
+    let (all, mut previous) = (input.len(), &input[..0]);
+    while commands.len() < max && all - input.len() < SHARE {
+        let similar = commands.last().and_then(|(args, _)| parse_similar(previous, args, input));
+        let (args, length) = match similar.map(|args| (args, previous.len())) {
+            Some(command) => command,
+            None => match parse(input, is_authorized) {
+                Request::Command(args, length) => (args, length),
+                _ => return,
+            },
+        };
+        commands.push((args, length));
+        (previous, input) = input.split_at(length);
+    }
+}
+
+/// Executes a line of text, or stops at input that is no complete command. Returns the length of what was executed.
+#[inline(never)]
+fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
+    match parse(input, session.is_authorized) {
+        Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
+        Request::Invalid(problem) => {
+            session.out.error(&problem);
+            (0, Err(Stop::Close))
+        }
+        // A malicious page could make a browser send commands after its HTTP headers.
+        Request::Line(args, _) if is_http(&args) => (0, Err(Stop::Close)),
+        Request::Line(args, length) => {
+            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+            (length, execute_one(server, session, &args))
+        }
+        Request::Command(args, length) => (length, execute_one(server, session, &args)),
+    }
+}
+
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
+fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result<(), Stop> {
+    if session.client.waiting.get() > 0 {
+        session.deliver_waiting();
+    }
+    if server.is_divided() {
+        session.choose_shard(server, args);
+    }
+    let start = session.out.bytes.len();
+    match session.execute(server, args) {
+        after @ (After::Go | After::Yield) => {
+            if session.out.bytes.get(start) == Some(&b'-') {
+                server.usage.note_error(&session.out.bytes[start..]);
+            }
+            session.hush(start);
+            if matches!(after, After::Yield) {
+                return Err(Stop::Full);
+            }
+        }
+        After::Close => return Err(Stop::Close),
+        After::Wait(wait_for, millis) => return Err(Stop::Wait(wait_for, millis)),
+        After::Script(script) => return Err(Stop::Script(script)),
+        After::Retry => return Err(Stop::Retry),
+    }
+    if !session.out.has_reached(OUTPUT) {
+        return Ok(());
+    }
+    if session.out.is_full() {
+        session.out.discard_from(start);
+    }
+    Err(Stop::Full)
+}
+
+fn is_http(args: &[Vec<u8>]) -> bool {
+    let is = |name: &str| args.first().is_some_and(|arg| arg.eq_ignore_ascii_case(name.as_bytes()));
+    is("post") || is("host:")
+}

@@ -1,0 +1,77 @@
+//! The ranges of each process after moves, which a restart must not undo: nobody would hold a range that had come here.
+//!
+//! A file in the data directory has two lines: the ranges that the flags gave to all processes, and those that one of them holds now. It
+//! counts while the flags are the same.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use crate::cluster::{Holding, numbers};
+
+impl Holding {
+    /// Returns the ranges with which a process begins.
+    pub(crate) fn held(&self, data: &Path, place: usize) -> Vec<u16> {
+        let given = || self.processes.get(place).cloned().unwrap_or_default();
+        self.saved(data, place).unwrap_or_else(given)
+    }
+
+    /// Removes what this process has saved with other flags. It would count again if these returned.
+    pub(crate) fn forget_earlier(&self, data: &Path) {
+        if self.saved(data, self.place).is_none() {
+            // Usually there is no file.
+            let _ = fs::remove_file(path(data, self.place));
+        }
+    }
+
+    /// Saves the ranges of this process.
+    pub(crate) fn save(&self, data: &Path, held: &[u16]) -> io::Result<()> {
+        let path = path(data, self.place);
+        let new = path.with_extension("new");
+        let mut file = File::create(&new)?;
+        writeln!(file, "{}\n{}", self.given(), listed(held))?;
+        file.sync_all()?;
+        fs::rename(new, path)?;
+        File::open(data)?.sync_all()
+    }
+
+    fn saved(&self, data: &Path, place: usize) -> Option<Vec<u16>> {
+        let text = fs::read_to_string(path(data, place)).ok()?;
+        let (given, held) = text.split_once('\n')?;
+        let held = numbers(held.trim()).filter(|_| given.trim() == self.given())?;
+        held.iter().all(|range| *range < self.count).then_some(held)
+    }
+
+    fn given(&self) -> String {
+        self.processes.iter().map(listed).collect::<Vec<_>>().join(" ")
+    }
+}
+
+fn path(data: &Path, place: usize) -> PathBuf {
+    data.join(format!("held-{place}"))
+}
+
+/// Writes numbers of ranges as `--hold` takes them.
+pub(crate) fn listed<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
+    ranges.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn moves_count_until_the_flags_change() {
+        let data = std::env::temp_dir().join(format!("quipu-held-{}", std::process::id()));
+        fs::create_dir_all(&data).unwrap();
+        let first = Holding { count: 6, processes: vec![vec![0, 1], vec![2]], place: 0 };
+        first.save(&data, &[0, 5]).unwrap();
+        first.forget_earlier(&data);
+        assert_eq!([0, 1].map(|place| first.held(&data, place)), [vec![0, 5], vec![2]]);
+        let second = Holding { processes: vec![vec![0, 1], vec![5]], ..first };
+        assert_eq!(second.held(&data, 0), [0, 1]);
+        second.forget_earlier(&data);
+        assert_eq!(first.held(&data, 0), [0, 1]);
+        fs::remove_dir_all(&data).unwrap();
+    }
+}

@@ -1,0 +1,216 @@
+//! The configuration of a server.
+
+pub(crate) mod holding;
+
+use std::fmt;
+use std::io;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+
+use quipu_store::Policy;
+
+use crate::cluster::Holding;
+use crate::http::Http;
+use crate::logging::Level;
+use crate::net::tls::Tls;
+use crate::replication::shared_log::SharedLog;
+
+/// Settings of a server.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The site's name, which no other site may have. `None` takes the name in the data directory, or a new one.
+    pub site: Option<String>,
+    /// Addresses to listen on.
+    pub bind: Vec<IpAddr>,
+    /// The port. 0 takes any free one.
+    pub port: u16,
+    /// True if the next free port is taken when this one is in use.
+    pub or_next_port: bool,
+    /// The directory for the log.
+    pub data: PathBuf,
+    /// Sites to join, as `host:port`.
+    pub peers: Vec<String>,
+    /// The log through which the sites exchange their changes, in place of connections.
+    pub log: Option<SharedLog>,
+    /// The ranges of keys that this server holds. `None` stands for all keys.
+    pub ranges: Option<Holding>,
+    /// The address at which other sites reach this one. `None` takes the first address to listen on.
+    pub announce: Option<String>,
+    /// The policy for syncing writes to the disk.
+    pub fsync: Fsync,
+    /// Password of clients.
+    pub password: Option<String>,
+    /// Secret of the cluster, which all its sites share.
+    pub secret: Option<String>,
+    /// Maximum number of clients at a time.
+    pub max_clients: usize,
+    /// Maximum number of clients from one address at a time. 0 means no limit.
+    pub max_clients_per_address: usize,
+    /// Maximum number of commands of one client in a second. 0 means no limit.
+    pub max_commands: u64,
+    /// Maximum memory in bytes. Above it, keys are removed or writes refused. 0 means no limit.
+    pub max_memory: u64,
+    /// The keys that are removed when memory is full.
+    pub policy: Policy,
+    /// Number of keys that are looked at for each one that is removed.
+    pub samples: usize,
+    /// Time for which an id of a step counts once, in seconds.
+    pub remember_ids: u64,
+    /// True if the site leaves the cluster of its directory and founds a new one.
+    pub alone: bool,
+    /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
+    pub has_moved: bool,
+    /// The future of the site that has used the directory under another name.
+    pub former: Former,
+    /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high after content
+    /// was removed.
+    pub allocated: Option<fn() -> u64>,
+    /// Password and secret as releases with format 4 read them.
+    pub earlier: Earlier,
+    /// Encrypted connections.
+    pub tls: Tls,
+    /// The file of users.
+    pub acl_file: Option<PathBuf>,
+    /// JSON over HTTP.
+    pub http: Http,
+    /// The least level of messages for the operator.
+    pub level: Level,
+    /// The file of settings, for `CONFIG REWRITE`.
+    pub file: Option<SettingsFile>,
+    /// Further settings by name, as for `CONFIG SET`.
+    pub more: Vec<(String, String)>,
+}
+
+/// Writes settings with their values into a file.
+pub type WriteSettings = fn(&Path, &[(String, String)]) -> io::Result<()>;
+
+/// A file of settings.
+#[derive(Clone, Debug)]
+pub struct SettingsFile {
+    /// The path.
+    pub path: PathBuf,
+    /// Changes these settings in the file, and nothing else. Settings have the names and values of `CONFIG GET`.
+    pub write: WriteSettings,
+}
+
+/// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value. They are still
+/// accepted, so that sites that share a file stay linked while they are upgraded. `None` if there is no difference.
+#[derive(Clone, Debug, Default)]
+pub struct Earlier {
+    /// The password of clients.
+    pub password: Option<String>,
+    /// The secret of the cluster.
+    pub secret: Option<String>,
+}
+
+/// The future of a site whose directory another one uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Former {
+    /// It stays a member, and a message says so.
+    #[default]
+    StaysWithWarning,
+    /// It stays a member: the directory is a copy.
+    Stays,
+    /// It is no member any more: its name has changed.
+    Leaves,
+}
+
+/// A policy for syncing writes to the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fsync {
+    /// Replies wait until the disk has the changes. One sync serves all clients of a turn.
+    Always,
+    /// Replies wait until the operating system has the changes, which are on disk a second later. A power failure can
+    /// lose changes of the last second that no other site had.
+    Everysec,
+    /// Replies wait until the operating system has the changes. It decides when they are on disk.
+    No,
+    /// Replies wait until the log that all sites share has the changes. The data directory can be lost at any time.
+    Log,
+}
+
+impl FromStr for Fsync {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        match name {
+            "always" => Ok(Self::Always),
+            "everysec" => Ok(Self::Everysec),
+            "no" => Ok(Self::No),
+            "log" => Ok(Self::Log),
+            _ => Err(format!("`{name}` is not one of: always, everysec, no, log")),
+        }
+    }
+}
+
+impl Fsync {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Always => "always",
+            Self::Everysec => "everysec",
+            Self::No => "no",
+            Self::Log => "log",
+        }
+    }
+}
+
+impl fmt::Display for Fsync {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Config {
+    /// True if only programs on this machine can connect.
+    pub(crate) fn is_local(&self) -> bool {
+        self.bind.iter().all(IpAddr::is_loopback)
+    }
+
+    /// True if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
+    pub const fn has_only_tls(&self) -> bool {
+        self.tls.port.is_some() && self.port == 0 && !self.or_next_port
+    }
+
+    /// Returns the directory of a range, or that of all keys.
+    pub(crate) fn directory(&self, range: u16) -> PathBuf {
+        match &self.ranges {
+            Some(Holding { count, .. }) => self.data.join(format!("range-{range}-of-{count}")),
+            None => self.data.clone(),
+        }
+    }
+
+    /// Returns the address at which other sites reach this one.
+    pub(crate) fn address(&self, port: u16) -> String {
+        let host = self.bind.first().map_or_else(|| "127.0.0.1".to_owned(), ToString::to_string);
+        self.announce.clone().unwrap_or_else(|| format!("{host}:{port}"))
+    }
+}
+
+/// Parses a size such as `100mb`. As in Redis, `k` is 1,000 and `kb` 1,024.
+pub fn size(value: &str) -> Option<u64> {
+    let digits = value.bytes().take_while(u8::is_ascii_digit).count();
+    let (number, unit) = value.split_at(digits);
+    let factor = match &*unit.to_ascii_lowercase() {
+        "" | "b" => 1,
+        "k" => 1000,
+        "kb" => 1 << 10,
+        "m" => 1_000_000,
+        "mb" => 1 << 20,
+        "g" => 1_000_000_000,
+        "gb" => 1 << 30,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_have_the_units_of_redis() {
+        assert_eq!(["0", "1k", "2kb", "3MB"].map(size), [Some(0), Some(1000), Some(2048), Some(3 << 20)]);
+        assert_eq!(["", "mb", "1x", "-1", "99999999999999999999"].map(size), [None; 5]);
+    }
+}

@@ -1,0 +1,5 @@
+//! TODO
+
+pub(crate) mod range_moves;
+pub(crate) mod start;
+pub(crate) mod stop;

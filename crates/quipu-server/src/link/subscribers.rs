@@ -1,0 +1,139 @@
+//! The numbers of subscribers at other sites, for `PUBLISH` and `PUBSUB NUMSUB`.
+//!
+//! Linked sites tell each other which numbers have changed, so a message needs no question.
+
+use std::collections::BTreeMap;
+
+use quipu_site::Message;
+use quipu_store::lean;
+use serde_bytes::Bytes;
+
+use crate::pubsub::channels::Channels;
+use crate::server::Server;
+
+/// The first format whose releases know [`Message::Subscribers`].
+const TOLD: u8 = 5;
+
+/// Size at which a message is full, in bytes. A name counts some more than its length.
+const FULL: usize = 1 << 16;
+const NAME: usize = 64;
+
+/// True for a pattern, and the name.
+type Name = (bool, Vec<u8>);
+
+/// The subscribers that the two sites of a link know of.
+pub(crate) struct Subscribers {
+    /// The numbers at the other site.
+    theirs: BTreeMap<Name, u64>,
+    /// The names whose number here has changed, each with true if the other site knows of no subscriber. `None` if that site runs
+    /// an earlier release.
+    untold: Option<BTreeMap<Name, bool>>,
+}
+
+impl Subscribers {
+    /// Returns the state of a new link to a site that reads formats up to `newest`.
+    pub(crate) fn new(channels: &Channels, newest: u8) -> Self {
+        let untold = (newest >= TOLD).then(|| lean::collect(channels.all().map(|name| (name, true))));
+        Self { theirs: BTreeMap::new(), untold }
+    }
+
+    /// Returns true if the other site knows all numbers.
+    pub(crate) fn are_told(&self) -> bool {
+        self.untold.as_ref().is_none_or(BTreeMap::is_empty)
+    }
+
+    /// Returns the next message with changed numbers, if there are any.
+    pub(crate) fn message(&mut self, channels: &Channels) -> Option<Vec<u8>> {
+        let untold = self.untold.as_mut().filter(|untold| !untold.is_empty())?;
+        let (mut names, mut size) = (Vec::new(), 0);
+        while size < FULL
+            && let Some((name, _)) = untold.pop_first()
+        {
+            size += NAME + name.1.len();
+            names.push(name);
+        }
+        let number = |(is_pattern, name): &Name| channels.subscribers_of(*is_pattern, name) as u64;
+        let numbers = names.iter().map(|name| (name.0, Bytes::new(&name.1), number(name)));
+        Some(Message::Subscribers(numbers.collect()).encode())
+    }
+
+    /// Notes changed numbers at the other site.
+    pub(crate) fn learn(&mut self, numbers: Vec<(bool, Vec<u8>, u64)>) {
+        for (is_pattern, name, number) in numbers {
+            if number == 0 {
+                self.theirs.remove(&(is_pattern, name));
+            } else {
+                self.theirs.insert((is_pattern, name), number);
+            }
+        }
+    }
+
+    /// Returns true unless the other site is known to have no subscriber of a channel.
+    pub(crate) fn may_receive(&self, channel: &[u8]) -> bool {
+        self.untold.is_none() || self.receivers_of(channel) > 0
+    }
+
+    /// Frees what is not needed after the link's end. The subscribers of a site that `is_gone` miss nothing.
+    pub(crate) fn end(&mut self, is_gone: bool) {
+        self.untold = None;
+        if is_gone {
+            self.theirs.clear();
+        }
+    }
+
+    fn subscribers_of(&self, channel: &[u8]) -> u64 {
+        self.theirs.get(&(false, channel.to_vec())).copied().unwrap_or(0)
+    }
+
+    /// Returns the number of clients at the other site that receive a message, as Redis counts them.
+    pub(crate) fn receivers_of(&self, channel: &[u8]) -> u64 {
+        let patterns = self.theirs.range((true, Vec::new())..);
+        let matching = patterns.filter(|((_, pattern), _)| quipu_store::fits(pattern, channel));
+        self.subscribers_of(channel) + matching.map(|(_, number)| number).sum::<u64>()
+    }
+}
+
+impl Server {
+    /// Notes that the number of subscribers here has grown or shrunk by one.
+    pub(crate) fn note_subscribers(&mut self, is_pattern: bool, name: &[u8], has_grown: bool) {
+        if self.links.is_empty() {
+            return;
+        }
+        let number = self.channels.subscribers_of(is_pattern, name);
+        let links = self.links.values_mut();
+        for untold in links.filter_map(|link| link.subscribers.untold.as_mut()) {
+            // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
+            let name = (is_pattern, name.to_vec());
+            let is_unknown = untold.remove(&name).unwrap_or(has_grown && number == 1);
+            if number > 0 || !is_unknown {
+                untold.insert(name, is_unknown);
+            }
+        }
+        self.news.send_modify(|times| *times += 1);
+    }
+
+    /// Returns the number of subscribers of a channel at all linked sites.
+    pub(crate) fn subscribers_of(&self, channel: &[u8]) -> i64 {
+        let others = self.links.values().map(|link| link.subscribers.subscribers_of(channel));
+        total(self.channels.subscribers_of(false, channel), others)
+    }
+
+    /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
+    pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> i64 {
+        let receivers = self.channels.publish(channel, payload);
+        if self.ranges.is_some() {
+            // As in Redis Cluster, only receivers at this server count.
+            self.relay(channel, payload);
+            return total(receivers, std::iter::empty());
+        }
+        if self.config.log.is_some() {
+            self.publish_to_readers(channel, payload);
+        }
+        self.publish_on_links(channel, payload);
+        total(receivers, self.links.values().map(|link| link.subscribers.receivers_of(channel)))
+    }
+}
+
+fn total(here: usize, others: impl Iterator<Item = u64>) -> i64 {
+    i64::try_from(others.fold(here as u64, u64::saturating_add)).unwrap_or(i64::MAX)
+}

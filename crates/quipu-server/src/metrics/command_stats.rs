@@ -1,0 +1,277 @@
+//! How often each command was called, how long it took and what failed, for `INFO` and the metrics.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Write as _};
+use std::time::Duration;
+
+use crate::client::commands::Known;
+
+/// The number of a quick command's first calls that are all timed.
+const EARLY: u64 = 17;
+
+/// One call in so many is timed later. Reading the clock takes a tenth of the time of such a command. The number is prime, so that it
+/// does not match the pattern of a client that repeats the same commands.
+const TIMED: u64 = 61;
+
+/// Maximum number of kinds of errors that are counted.
+const ERRORS: usize = 128;
+
+/// The settings `latency-tracking` and `latency-tracking-info-percentiles`.
+pub(crate) struct Durations {
+    pub(crate) are_kept: bool,
+    /// The percentiles that `INFO` shows.
+    pub(crate) shown: Vec<f64>,
+}
+
+impl Default for Durations {
+    fn default() -> Self {
+        Self { are_kept: true, shown: vec![50.0, 99.0, 99.9] }
+    }
+}
+
+/// The calls of all commands since the start, or since `CONFIG RESETSTAT`.
+#[derive(Default)]
+pub(crate) struct CommandStats {
+    pub(crate) durations: Durations,
+    calls: u64,
+    /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
+    latest: Option<Known>,
+    repeated: u64,
+    /// By the number of the command.
+    commands: Vec<Option<Box<Calls>>>,
+    /// The numbers of errors, by their first argument.
+    errors: BTreeMap<String, u64>,
+}
+
+/// The calls of one command.
+pub(crate) struct Calls {
+    pub(crate) name: &'static str,
+    pub(crate) count: u64,
+    /// The calls that were timed, and the time that they took in nanoseconds.
+    timed: u64,
+    nanos: u64,
+    refused: u64,
+    failed: u64,
+    /// The timed calls by duration. Four ranges cover a doubling.
+    durations: [u32; 256],
+}
+
+impl CommandStats {
+    /// Begins to count anew.
+    pub(crate) fn reset(&mut self) {
+        *self = Self { durations: std::mem::take(&mut self.durations), ..Self::default() };
+    }
+
+    /// Counts a call. Returns true if it must be timed.
+    #[inline]
+    pub(crate) fn count(&mut self, command: Known) -> bool {
+        self.calls += 1;
+        let is_next = self.calls.is_multiple_of(TIMED);
+        if !is_next && self.latest.is_some_and(|latest| latest.is_same(command)) {
+            self.repeated += 1;
+            return false;
+        }
+        self.count_other(command) || is_next
+    }
+
+    /// Counts a call of another command than before. Returns true if it is one of the first.
+    fn count_other(&mut self, command: Known) -> bool {
+        self.settle();
+        let calls = self.of(command);
+        calls.count += 1;
+        let is_early = calls.count <= EARLY;
+        self.latest = (!is_early).then_some(command);
+        is_early
+    }
+
+    /// Completes all entries. Any other command does that, too.
+    pub(crate) fn settle(&mut self) {
+        let repeated = std::mem::take(&mut self.repeated);
+        if let Some(latest) = self.latest {
+            self.of(latest).count += repeated;
+        }
+    }
+
+    /// Counts a call that was refused before it began.
+    pub(crate) fn refuse(&mut self, command: Known) {
+        self.of(command).refused += 1;
+    }
+
+    /// Counts a call that was answered with an error.
+    pub(crate) fn fail(&mut self, command: Known) {
+        self.of(command).failed += 1;
+    }
+
+    #[inline]
+    fn of(&mut self, command: Known) -> &mut Calls {
+        let number = command.number();
+        if number >= self.commands.len() {
+            self.commands.resize_with(number + 1, || None);
+        }
+        self.commands[number].get_or_insert_with(|| Box::new(Calls::new(command.name())))
+    }
+
+    /// Notes how long a call took.
+    pub(crate) fn time(&mut self, command: Known, took: Duration) {
+        let (are_kept, nanos) = (self.durations.are_kept, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
+        let calls = self.of(command);
+        // The call may have reset the counts.
+        calls.count = calls.count.max(1);
+        calls.timed += 1;
+        calls.nanos = calls.nanos.saturating_add(nanos);
+        let range = &mut calls.durations[range(nanos)];
+        *range = range.saturating_add(are_kept.into());
+    }
+
+    /// Counts an error. `reply` begins with it.
+    #[cold]
+    pub(crate) fn note_error(&mut self, reply: &[u8]) {
+        let arg = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
+        let arg = String::from_utf8_lossy(arg).into_owned();
+        if self.errors.len() < ERRORS || self.errors.contains_key(&arg) {
+            *self.errors.entry(arg).or_default() += 1;
+        }
+    }
+
+    /// Returns all commands that were called.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Calls> {
+        self.commands.iter().flatten().map(|calls| &**calls)
+    }
+
+    /// Returns the number of errors.
+    pub(crate) fn errors(&self) -> u64 {
+        self.errors.values().sum()
+    }
+
+    /// Writes the section `Errorstats` of `INFO`.
+    pub(crate) fn write_errors(&self, text: &mut String) -> fmt::Result {
+        self.errors.iter().try_for_each(|(arg, count)| write!(text, "errorstat_{arg}:count={count}\r\n"))
+    }
+}
+
+impl Calls {
+    const fn new(name: &'static str) -> Self {
+        Self { name, count: 0, timed: 0, nanos: 0, refused: 0, failed: 0, durations: [0; 256] }
+    }
+
+    /// Returns the time of all calls in microseconds, estimated from those that were timed.
+    pub(crate) fn micros(&self) -> f64 {
+        self.mean() * self.count as f64
+    }
+
+    fn mean(&self) -> f64 {
+        self.nanos as f64 / 1000.0 / self.timed.max(1) as f64
+    }
+
+    /// Writes a line of the section `Commandstats` of `INFO`.
+    pub(crate) fn write_calls(&self, text: &mut String) -> fmt::Result {
+        let Self { name, count, refused, failed, .. } = self;
+        write!(
+            text,
+            "cmdstat_{name}:calls={count},usec={:.0},usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
+            self.micros(),
+            self.mean()
+        )
+    }
+
+    /// Writes a line of the section `Latencystats` of `INFO`, with these percentiles.
+    pub(crate) fn write_latencies(&self, text: &mut String, percentiles: &[f64]) -> fmt::Result {
+        if self.durations.iter().all(|count| *count == 0) {
+            return Ok(());
+        }
+        let shown =
+            percentiles.iter().map(|percent| format!("p{percent}={:.3}", self.duration(percent / 100.0)));
+        write!(text, "latency_percentiles_usec_{}:{}\r\n", self.name, shown.collect::<Vec<_>>().join(","))
+    }
+
+    /// Returns the number of timed calls and their time in seconds.
+    pub(crate) fn timed(&self) -> (u64, f64) {
+        (self.timed, self.nanos as f64 / 1e9)
+    }
+
+    /// Returns the number of timed calls that ended within some microseconds.
+    pub(crate) fn within(&self, micros: f64) -> u64 {
+        let ranges = self.durations.iter().enumerate().filter(|(at, _)| end(*at) <= 1000.0 * micros);
+        ranges.map(|(_, count)| u64::from(*count)).sum()
+    }
+
+    /// Returns how many calls ended within 1, 2, 4 and so on microseconds, from the first of them to all. The number is estimated
+    /// from the timed calls.
+    pub(crate) fn doublings(&self) -> Vec<(i64, u64)> {
+        let mut shown: Vec<(i64, u64)> = Vec::new();
+        for micros in (0..40).map(|doublings| 1 << doublings) {
+            let timed = self.within(micros as f64);
+            let calls = timed * self.count / self.timed.max(1);
+            if calls > shown.last().map_or(0, |(_, calls)| *calls) {
+                shown.push((micros, calls));
+            }
+            if timed == self.timed {
+                break;
+            }
+        }
+        shown
+    }
+
+    /// Returns the duration in microseconds within which a share of the timed calls ended.
+    pub(crate) fn duration(&self, share: f64) -> f64 {
+        let all: u64 = self.durations.iter().map(|count| u64::from(*count)).sum();
+        let mut left = share * all as f64;
+        let last = self.durations.iter().position(|count| {
+            left -= f64::from(*count);
+            left <= 0.0
+        });
+        end(last.unwrap_or(0)) / 1000.0
+    }
+}
+
+/// Returns the range of a duration in nanoseconds.
+fn range(nanos: u64) -> usize {
+    if nanos < 4 {
+        return usize::try_from(nanos).unwrap_or(0);
+    }
+    let doublings = nanos.ilog2();
+    (doublings * 4) as usize + (nanos >> (doublings - 2) & 3) as usize
+}
+
+/// Returns the end of a range in nanoseconds.
+fn end(range: usize) -> f64 {
+    let (doublings, quarter) = (range / 4, range % 4);
+    if range < 4 { range as f64 } else { (5 + quarter) as f64 * (doublings as f64 - 2.0).exp2() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_is_at_most_a_quarter_below_the_end_of_its_range() {
+        for nanos in (0..5000).chain((0..60).map(|doublings| 1 << doublings)) {
+            let end = end(range(nanos));
+            assert!(nanos as f64 <= end && end <= 1.25 * nanos as f64, "{nanos} ends at {end}");
+        }
+    }
+
+    #[test]
+    fn commands_show_calls_times_and_errors() {
+        let (mut usage, get) = (CommandStats::default(), Known::find(&[b"GET"]).unwrap());
+        for micros in 1..=1000 {
+            usage.count(get);
+            usage.time(get, Duration::from_micros(micros));
+        }
+        usage.settle();
+        usage.fail(get);
+        usage.refuse(get);
+        usage.note_error(b"-WRONGTYPE Operation\r\n");
+        let get = usage.commands().next().unwrap();
+        assert!((get.micros() - 500_500.0).abs() < 1.0);
+        assert!((495.0..640.0).contains(&get.duration(0.5)), "{}", get.duration(0.5));
+        assert_eq!(get.doublings().last(), Some(&(2048, 1000)));
+        let mut text = String::new();
+        get.write_calls(&mut text).unwrap();
+        usage.write_errors(&mut text).unwrap();
+        assert_eq!(
+            text,
+            "cmdstat_get:calls=1000,usec=500500,usec_per_call=500.50,rejected_calls=1,failed_calls=1\r\nerrorstat_WRONGTYPE:count=1\r\n"
+        );
+    }
+}

@@ -1,0 +1,5 @@
+//! TODO
+
+pub(crate) mod command_stats;
+pub(crate) mod counters;
+pub(crate) mod latency;

@@ -1,0 +1,240 @@
+//! The files of Redis: RDB files, append-only files, and the directories in which Redis 7 keeps both.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use quipu_rdb::{Error, Input, Reader};
+use quipu_store::Reply;
+
+use super::batch::Batch;
+use super::import::{Import, ImportError};
+use super::summary::Summary;
+use crate::net::resp::{Request, parse};
+
+/// Receives the result so far, and the number of bytes that were read. It can end the import.
+type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
+
+/// The result of a step. An error without a reason is an interruption.
+type ImportStep = Result<(), Option<ImportError>>;
+
+/// Imports files, and directories with their manifest. A file that has only commands continues the one before it.
+pub fn import_files(
+    import: &mut Import,
+    paths: &[PathBuf],
+    progress: ReadProgress<'_>,
+) -> Result<(), ImportError> {
+    let mut histories: Vec<Vec<PathBuf>> = Vec::new();
+    for path in paths {
+        let files = files(path).map_err(|error| ImportError::File(path.clone(), error.into()))?;
+        match histories.last_mut() {
+            Some(history) if has_only_commands(path) => history.extend(files),
+            _ => histories.push(files),
+        }
+    }
+    let mut done = 0;
+    for files in &histories {
+        let mut history =
+            History { import, scratch: None, has_commands: false, has_snapshot: false, progress, done };
+        let result = history.import(files);
+        done = history.done;
+        if let Err(Some(lost @ ImportError::Server(_))) = result {
+            return Err(lost);
+        }
+        // A failed or interrupted import needs it, too.
+        let ended = import.end_replay().and_then(|()| import.count_last_evicted());
+        match result {
+            Ok(()) => ended?,
+            Err(error) => return error.map_or(ended, Err),
+        }
+    }
+    Ok(())
+}
+
+fn has_only_commands(path: &Path) -> bool {
+    // A pipe can be read only once. The import reports a file that cannot be read.
+    path.is_file() && File::open(path).is_ok_and(|file| matches!(is_rdb(&mut Input::new(file)), Ok(false)))
+}
+
+fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
+    Ok(input.is_before(b"REDIS")? || input.is_before(b"VALKEY")?)
+}
+
+/// Returns the files that a path stands for, in order.
+fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_path_buf()]);
+    }
+    let mut manifests = fs::read_dir(path)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
+    manifests.retain(|file| file.extension().is_some_and(|kind| kind == "manifest"));
+    if manifests.len() > 1 {
+        // Redis writes a manifest under this name first.
+        manifests.retain(|file| {
+            !file.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"temp-"))
+        });
+    }
+    let listed = match &manifests[..] {
+        [manifest] => listed(&fs::read_to_string(manifest)?)?,
+        [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
+        _ => return Err(io::Error::other("the directory has several `*.manifest` files")),
+    };
+    Ok(listed.iter().map(|file| path.join(file)).collect())
+}
+
+/// Returns the files of a manifest, the base first. A line has names before values: `file appendonly.aof.1.incr.aof seq 1 type i`.
+fn listed(manifest: &str) -> io::Result<Vec<String>> {
+    let mut listed = Vec::new();
+    for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
+        // Names are quoted as in an inline command.
+        let args = match parse(format!("{line}\n").as_bytes(), true) {
+            Request::Line(args, _) => args,
+            _ => Vec::new(),
+        };
+        let pairs = args.as_chunks::<2>().0;
+        let value = |name: &[u8]| pairs.iter().find(|[arg, _]| arg == name).map(|[_, value]| &value[..]);
+        match (value(b"file").map(String::from_utf8_lossy), value(b"type")) {
+            // The file is no longer needed.
+            (_, Some(b"h")) => {}
+            (Some(file), Some(b"b")) => listed.insert(0, file.into_owned()),
+            (Some(file), Some(b"i")) => listed.push(file.into_owned()),
+            _ => return Err(io::Error::other(format!("the manifest has an unknown line: {line}"))),
+        }
+    }
+    if listed.is_empty() { Err(io::Error::other("the manifest lists no file")) } else { Ok(listed) }
+}
+
+/// The import of files that together have the content of one Redis.
+struct History<'a, 'b> {
+    import: &'a mut Import,
+    /// The import that replays the commands, if the server cannot.
+    scratch: Option<Import>,
+    has_commands: bool,
+    /// True once an RDB file is imported.
+    has_snapshot: bool,
+    progress: &'a mut (dyn FnMut(&Summary, u64) -> ControlFlow<()> + 'b),
+    /// The number of bytes in earlier files.
+    done: u64,
+}
+
+impl History<'_, '_> {
+    fn import(&mut self, files: &[PathBuf]) -> ImportStep {
+        let is_aof = |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
+        if let Some(first) = files.first().filter(is_aof) {
+            self.expect_commands(first)?;
+        }
+        let result = files.iter().try_for_each(|file| self.read_file(file));
+        match (self.scratch.take(), &result) {
+            // The data before a damaged place is imported.
+            (Some(scratch), Ok(()) | Err(Some(ImportError::File(..)))) => {
+                self.send_result(scratch).and(result)
+            }
+            _ => result,
+        }
+    }
+
+    /// Chooses where commands run, before the first key is sent.
+    fn expect_commands(&mut self, path: &Path) -> ImportStep {
+        if std::mem::replace(&mut self.has_commands, true) {
+            return Ok(());
+        }
+        let import = &mut *self.import;
+        let has_keys = import.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
+        if has_keys && !import.replaces() {
+            return Err(Some(ImportError::NotEmpty(path.to_path_buf())));
+        }
+        let has_libraries = import.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
+        // These commands continue what the server has received before.
+        let is_incremental = self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
+        import.keeps_databases = is_incremental && has_keys;
+        if !import.keeps_databases && (has_keys || has_libraries || import.is_sharded()) {
+            self.scratch = Some(Import::to_scratch());
+        }
+        Ok(self.target().begin_replay()?)
+    }
+
+    fn target(&mut self) -> &mut Import {
+        self.scratch.as_mut().unwrap_or(self.import)
+    }
+
+    fn tell(&mut self, place: u64) -> ImportStep {
+        let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
+        if (self.progress)(summary, self.done + place).is_break() { Err(None) } else { Ok(()) }
+    }
+
+    fn read_file(&mut self, path: &Path) -> ImportStep {
+        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
+        let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
+        if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb") {
+            input = self.read_snapshot(path, input)?;
+            self.has_snapshot = true;
+        }
+        let mut batch = Batch::default();
+        self.target().select(0);
+        let is_cut = loop {
+            let command = match input.command() {
+                Ok(Some(command)) => command,
+                Ok(None) => break false,
+                // Redis ignores it, too.
+                Err(Error::Incomplete(_)) if input.place() > 0 => break true,
+                Err(error) => return Err(failed(error)),
+            };
+            self.expect_commands(path)?;
+            if let Some(commands) = batch.add(command) {
+                self.target().run(&commands)?;
+            }
+            self.tell(input.place())?;
+        };
+        for (is_incomplete, what) in [(is_cut, "command"), (batch.is_open(), "transaction")] {
+            if is_incomplete && self.import.takes(b"") {
+                let reason = format!("the last {what} is incomplete, as after a crash");
+                self.import.leave_out(&reason, path.as_os_str().as_encoded_bytes());
+            }
+        }
+        self.done += input.place();
+        Ok(())
+    }
+
+    /// Imports an RDB file, and returns the input after it.
+    fn read_snapshot<R: Read>(
+        &mut self,
+        path: &Path,
+        input: Input<R>,
+    ) -> Result<Input<R>, Option<ImportError>> {
+        let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
+        let mut reader = Reader::new(input).map_err(failed)?;
+        while let Some(item) = reader.next_item().map_err(failed)? {
+            if reader.precedes_commands() {
+                self.expect_commands(path)?;
+            }
+            self.target().add(item, reader.version())?;
+            self.tell(reader.place())?;
+        }
+        Ok(reader.into_input())
+    }
+
+    /// Sends the content of the scratch store to the server.
+    fn send_result(&mut self, mut scratch: Import) -> ImportStep {
+        scratch.finish()?;
+        if self.import.takes(b"") {
+            let summary = std::mem::take(&mut scratch.summary);
+            self.import.summary.add(&Summary { keys: 0, libraries: 0, ..summary });
+        }
+        let Some(scratch) = scratch.into_scratch() else { return Ok(()) };
+        let file = scratch.into_file().map_err(ImportError::Server)?;
+        self.read_snapshot(Path::new("the result of the commands"), Input::new(file)).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_files_of_a_manifest_can_have_any_name() {
+        let manifest =
+            "file \"a b.incr\" seq 1 type i\nfile old seq 1 type h\n# note\nfile type seq 2 type b\n";
+        assert_eq!(listed(manifest).unwrap(), ["type", "a b.incr"]);
+        assert!(["", "file a seq 1", "file a seq 1 type x"].iter().all(|manifest| listed(manifest).is_err()));
+    }
+}

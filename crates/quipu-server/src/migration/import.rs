@@ -1,0 +1,465 @@
+//! Sends what a file contains to a server.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::io;
+use std::net::TcpStream;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+
+use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
+use quipu_store::{DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
+
+use super::evictions::Evicted;
+use super::pipe::Pipe;
+use super::scratch::Scratch;
+use super::summary::{MAX_NAME, Summary};
+use crate::client::commands::Known;
+use crate::client::commands::replay::destination;
+use crate::clock;
+use crate::cluster::slot;
+
+/// Maximum number of commands without a reply, and of their bytes.
+const MAX_COMMANDS: usize = 5000;
+const MAX_BYTES: usize = 16 << 20;
+
+const REPLAY: &[u8] = b"QUIPU.REPLAY";
+
+/// Beginnings of errors after which nothing more can be imported.
+const FATAL: [&str; 7] = ["NOAUTH", "WRONGPASS", "LOADING", "MISCONF", "OOM", "NOPERM", "READONLY"];
+
+/// The reason for which an import has ended.
+#[derive(Debug)]
+pub enum ImportError {
+    /// A file cannot be read, or is damaged.
+    File(PathBuf, quipu_rdb::Error),
+    /// The connection to the server is lost.
+    Server(io::Error),
+    /// The server refuses everything.
+    Refused(String),
+    /// The server has keys already, and commands of a file would change them.
+    NotEmpty(PathBuf),
+}
+
+impl fmt::Display for ImportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path, error) => write!(f, "`{}`: {error}", path.display()),
+            Self::Server(error) => write!(f, "lost the connection to the server: {error}"),
+            Self::Refused(error) => write!(f, "the server refuses: {error}"),
+            Self::NotEmpty(path) => write!(
+                f,
+                "`{}` has commands, which could change keys that the server has already: use --replace, or an empty server",
+                path.display()
+            ),
+        }
+    }
+}
+
+impl std::error::Error for ImportError {}
+
+impl From<io::Error> for ImportError {
+    fn from(error: io::Error) -> Self {
+        Self::Server(error)
+    }
+}
+
+/// A command whose reply has not arrived.
+enum Sent {
+    /// The beginning of a key.
+    Key(Vec<u8>),
+    /// More of a key.
+    More(Vec<u8>),
+    Library,
+    /// A command of the source, with its name and key.
+    Command(Vec<u8>),
+    Exec,
+    /// A command without which the import cannot continue.
+    Required,
+    /// A command whose reply the caller examines.
+    Question,
+}
+
+/// The receiver of the commands.
+enum Receiver {
+    Server(Pipe),
+    Scratch(Box<Scratch>),
+}
+
+/// An import into one server.
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+pub struct Import {
+    receiver: Receiver,
+    /// The commands without a reply, with their sizes, and the sum of these.
+    sent: VecDeque<(Sent, usize)>,
+    bytes: usize,
+    /// The commands that the server has queued for `EXEC`.
+    queued: Vec<Sent>,
+    latest: Reply,
+    /// True if keys that exist are replaced.
+    replaces: bool,
+    /// True if commands that remove or swap whole databases are left out.
+    pub(super) keeps_databases: bool,
+    /// The slots whose keys are imported, if the server has a part of a cluster's keys.
+    slots: Option<Vec<RangeInclusive<u16>>>,
+    /// The database that the connection has selected, and the one of the source's commands.
+    selected: u64,
+    database: u64,
+    /// True while the server holds the TTLs that it receives.
+    is_replaying: bool,
+    /// True if the server has the first chunk of the current key.
+    has_begun: bool,
+    /// The numbers of keys that were evicted before.
+    pub(super) evicted: Evicted,
+    pub(super) summary: Summary,
+}
+
+impl Import {
+    /// Begins an import over a new connection.
+    pub fn new(server: TcpStream, password: Option<&str>, replaces: bool) -> Result<Self, ImportError> {
+        let mut import = Self::to(Receiver::Server(Pipe::new(server)?), replaces);
+        if let Some(password) = password.filter(|password| !password.is_empty()) {
+            // A server without a password refuses it, and accepts all other commands.
+            import.send(&[b"AUTH", password.as_bytes()], Sent::Question)?;
+        }
+        import.ask(&[b"PING"])?;
+        import.evicted = import.evictions()?;
+        Ok(import)
+    }
+
+    /// Begins an import into a store in this process.
+    pub(super) fn to_scratch() -> Self {
+        Self::to(Receiver::Scratch(Box::new(Scratch::new())), true)
+    }
+
+    fn to(receiver: Receiver, replaces: bool) -> Self {
+        Self {
+            receiver,
+            sent: VecDeque::new(),
+            bytes: 0,
+            queued: Vec::new(),
+            latest: Reply::Null,
+            replaces,
+            keeps_databases: false,
+            slots: None,
+            selected: 0,
+            database: 0,
+            is_replaying: false,
+            has_begun: false,
+            evicted: Evicted::default(),
+            summary: Summary::default(),
+        }
+    }
+
+    /// Returns the store of an import that [`Import::to_scratch`] has begun.
+    pub(super) fn into_scratch(self) -> Option<Scratch> {
+        if let Receiver::Scratch(scratch) = self.receiver { Some(*scratch) } else { None }
+    }
+
+    /// Leaves out the keys of other slots, which belong to other servers.
+    pub fn take_only(&mut self, slots: Vec<RangeInclusive<u16>>) {
+        self.slots = Some(slots);
+    }
+
+    /// Returns true if the server has a key. One server has the empty key, and counts what concerns no key.
+    pub(super) fn takes(&self, key: &[u8]) -> bool {
+        self.slots.as_ref().is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
+    }
+
+    pub(super) const fn is_sharded(&self) -> bool {
+        self.slots.is_some()
+    }
+
+    pub(super) const fn replaces(&self) -> bool {
+        self.replaces
+    }
+
+    /// Returns the result so far. It lacks the commands that the server has not replied to yet.
+    pub const fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Waits for all replies.
+    pub(super) fn finish(&mut self) -> Result<(), ImportError> {
+        while self.receive()? {}
+        Ok(())
+    }
+
+    /// Sends a command, and waits for its reply.
+    pub(super) fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
+        self.send(args, Sent::Question)?;
+        self.finish()?;
+        Ok(std::mem::replace(&mut self.latest, Reply::Null))
+    }
+
+    /// Does the same for a command that replies with a text. Any other reply ends the import.
+    pub(super) fn text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
+        match self.ask(args)? {
+            Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
+            Reply::Error(error) => Err(ImportError::Refused(error)),
+            other => Err(ImportError::Refused(format!("{other:?}"))),
+        }
+    }
+
+    /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
+    pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
+        (self.is_replaying, self.database) = (true, 0);
+        self.send(&[REPLAY, b"BEGIN"], Sent::Required)?;
+        self.finish()
+    }
+
+    /// Waits until the server has released the TTLs.
+    pub(super) fn end_replay(&mut self) -> Result<(), ImportError> {
+        while self.is_replaying {
+            self.send(&[REPLAY, b"END"], Sent::Required)?;
+            self.finish()?;
+            self.is_replaying = self.latest == Reply::Integer(1);
+        }
+        self.finish()
+    }
+
+    /// Removes all keys, and forgets what was left out of them.
+    pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
+        self.send(&[REPLAY, b"0", b"FLUSHALL"], Sent::Required)?;
+        self.finish()?;
+        if self.summary.libraries > 0 {
+            self.send(&[b"FUNCTION", b"FLUSH"], Sent::Required)?;
+        }
+        (self.summary, self.evicted) = (Summary::default(), self.evictions()?);
+        Ok(())
+    }
+
+    /// Sets the database of the source's next commands.
+    pub(super) const fn select(&mut self, database: u64) {
+        self.database = database;
+    }
+
+    /// Imports a part of an RDB file of a version.
+    pub(super) fn add(&mut self, item: Item, version: u32) -> Result<(), ImportError> {
+        match item {
+            Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
+            Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
+            Item::Value(chunk) => self.add_key(chunk, version),
+            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Sent::Library),
+            Item::Foreign { key, kind } => {
+                let name = key.map_or_else(Vec::new, |(_, key)| key);
+                if self.takes(&name) {
+                    self.leave_out(&format!("not supported: {kind}"), &name);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn add_key(&mut self, chunk: Piece, version: u32) -> Result<(), ImportError> {
+        self.has_begun = false;
+        if !self.is_replaying && chunk.expiry.is_some_and(|expiry| expiry <= clock::wall()) {
+            self.summary.expired += 1;
+            return Ok(());
+        }
+        if !self.has_database(chunk.database, &chunk.key) {
+            return Ok(());
+        }
+        for (lacks, reason) in [(chunk.has_field_expiries, FIELD_TTLS), (chunk.has_producers, PRODUCER_IDS)] {
+            if lacks {
+                self.leave_out(reason, &chunk.key);
+            }
+        }
+        // 0 stands for no expiry.
+        let expiry = chunk.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
+        let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
+        let args: [&[u8]; 6] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
+        let args = &args[..if self.replaces { 6 } else { 5 }];
+        self.send_to(chunk.database, args, Sent::Key(chunk.key.clone()))?;
+        if chunk.has_more {
+            self.finish()?;
+            self.has_begun = !matches!(self.latest, Reply::Error(_));
+        }
+        Ok(())
+    }
+
+    /// Adds elements to a collection.
+    fn add_more(&mut self, chunk: &Piece, version: u32) -> Result<(), ImportError> {
+        if !self.has_begun {
+            return Ok(());
+        }
+        let pairs = |members: &Texts, scores: &[f64]| {
+            let mut args = Texts::default();
+            for (member, score) in members.iter().zip(scores) {
+                args.push(score.to_string().as_bytes());
+                args.push(member);
+            }
+            args
+        };
+        // The source of a replay removes expired fields itself.
+        let now = if self.is_replaying { 0 } else { clock::wall() };
+        let (command, args) = match Value::read(&chunk.content, version, now) {
+            Some(Value::List(args)) => ("RPUSH", args),
+            Some(Value::Set(args)) => ("SADD", args),
+            Some(Value::Hash(args)) => ("HSET", args),
+            Some(Value::SortedSet(members, scores)) => ("ZADD", pairs(&members, &scores)),
+            _ => {
+                self.leave_out("a part is damaged", &chunk.key);
+                return Ok(());
+            }
+        };
+        if !args.is_empty() {
+            let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
+            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
+        }
+        if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
+            // If the key has expired meanwhile, this chunk has created it again without a TTL.
+            let expiry = expiry.to_string();
+            let args: [&[u8]; 3] = [b"PEXPIREAT", &chunk.key, expiry.as_bytes()];
+            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
+        }
+        Ok(())
+    }
+
+    /// Sends commands of an append-only file, or of a server that this one follows. Several are a transaction.
+    pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
+        let is_transaction = commands.len() > 1;
+        if is_transaction {
+            self.send(&[b"MULTI"], Sent::Required)?;
+        }
+        for command in commands {
+            self.run_one(&command.iter().collect::<Vec<_>>())?;
+        }
+        if is_transaction {
+            self.send(&[b"EXEC"], Sent::Exec)?;
+        }
+        Ok(())
+    }
+
+    fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
+        let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
+        let command = Known::find(args);
+        let keys =
+            command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys(args));
+        let key =
+            keys.get(destination(command.map_or("", Known::name), keys.len())).copied().unwrap_or_default();
+        let label = || {
+            [&name.to_ascii_uppercase()[..], b" ", &key[..key.len().min(MAX_NAME)]]
+                .concat()
+                .trim_ascii_end()
+                .to_vec()
+        };
+        match &name[..] {
+            b"select" => {
+                let number = args.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
+                self.database = number.unwrap_or(u64::MAX);
+                Ok(())
+            }
+            b"flushall" | b"flushdb" | b"swapdb" if self.keeps_databases => {
+                if self.takes(b"") {
+                    self.leave_out("it would change the server's other keys", &label());
+                }
+                Ok(())
+            }
+            // No key is in that database.
+            b"flushdb" if self.database >= DATABASES as u64 => Ok(()),
+            b"flushall" | b"swapdb" => self.send_to(0, args, Sent::Command(label())),
+            b"function" | b"script" => self.send(args, Sent::Command(label())),
+            // Every server of a cluster receives the message, and one passes it on.
+            b"publish" if args.len() == 3 && self.takes(args[1]) => self.send(args, Sent::Command(label())),
+            // These change no data.
+            b"ping" | b"replconf" | b"publish" | b"spublish" => Ok(()),
+            _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
+            _ if !self.has_database(self.database, key) => Ok(()),
+            b"eval" | b"evalsha" if !self.takes(key) => Ok(()),
+            b"eval" | b"evalsha" => self.send_plain(self.database, args, Sent::Command(label())),
+            _ => self.send_to(self.database, args, Sent::Command(label())),
+        }
+    }
+
+    /// Counts a key as left out, and returns false, if there is no database with this number.
+    fn has_database(&mut self, database: u64, key: &[u8]) -> bool {
+        let exists = database < DATABASES as u64;
+        if !exists {
+            self.leave_out(&format!("there is no database {database}"), key);
+        }
+        exists
+    }
+
+    pub(super) fn leave_out(&mut self, reason: &str, name: &[u8]) {
+        self.summary.leave_out(reason, name, 1);
+    }
+
+    /// Sends a command for a database.
+    fn send_to(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        if !self.is_replaying {
+            return self.send_plain(database, args, about);
+        }
+        self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), about)
+    }
+
+    /// Does the same as an ordinary client.
+    fn send_plain(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        if self.selected != database {
+            if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
+                return self.note(about, Reply::Error(error));
+            }
+            self.selected = database;
+        }
+        self.send(args, about)
+    }
+
+    fn send(&mut self, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+        while self.sent.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
+            self.receive()?;
+        }
+        match &mut self.receiver {
+            Receiver::Server(pipe) => pipe.send(args)?,
+            Receiver::Scratch(scratch) => scratch.send(args),
+        }
+        let size = args.iter().map(|arg| arg.len()).sum();
+        self.sent.push_back((about, size));
+        self.bytes += size;
+        Ok(())
+    }
+
+    /// Reads a reply. Returns false if there is one to every command.
+    fn receive(&mut self) -> Result<bool, ImportError> {
+        let Some((about, size)) = self.sent.pop_front() else { return Ok(false) };
+        self.bytes -= size;
+        let reply = match &mut self.receiver {
+            Receiver::Server(pipe) => pipe.receive()?,
+            Receiver::Scratch(scratch) => scratch.receive(),
+        };
+        self.note(about, reply).map(|()| true)
+    }
+
+    /// Counts the result of a command.
+    fn note(&mut self, about: Sent, reply: Reply) -> Result<(), ImportError> {
+        match (about, &reply) {
+            (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
+                return Err(ImportError::Refused(error.clone()));
+            }
+            (about, Reply::Status(status)) if status == "QUEUED" => self.queued.push(about),
+            (Sent::Exec, _) => {
+                for (at, about) in std::mem::take(&mut self.queued).into_iter().enumerate() {
+                    let part = match &reply {
+                        Reply::Array(parts) if at < parts.len() => parts[at].clone(),
+                        Reply::Error(error) => Reply::Error(error.clone()),
+                        _ => Reply::Error("the transaction has not run".to_owned()),
+                    };
+                    self.note(about, part)?;
+                }
+            }
+            (Sent::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
+            (Sent::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
+                self.leave_out("already there (use --replace)", &key);
+            }
+            (Sent::Key(name) | Sent::More(name) | Sent::Command(name), Reply::Error(error)) => {
+                self.leave_out(error, &name);
+            }
+            (Sent::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
+            (Sent::Key(_), _) => self.summary.keys += 1,
+            (Sent::Library, _) => self.summary.libraries += 1,
+            (Sent::Command(_), _) => self.summary.commands += 1,
+            (Sent::More(_) | Sent::Required | Sent::Question, _) => {}
+        }
+        self.latest = reply;
+        Ok(())
+    }
+}

@@ -1,0 +1,325 @@
+//! The state of following a Redis, as the server and its clients see it.
+
+use std::fmt::{self, Write as _};
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{Shutdown, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{park_timeout, spawn};
+use std::time::Duration;
+
+use quipu_site::IN_SYNC;
+
+use super::follow::{Follower, Target};
+use super::source::Source;
+use super::summary::Summary;
+use crate::clock::steady;
+use crate::logging::Level;
+use crate::server::Server;
+
+/// Time between two looks at the progress while a client waits for its end.
+const SHORT: Duration = Duration::from_millis(5);
+
+/// Time for which `REPLICAOF NO ONE` waits for a lost link, in milliseconds.
+const RESUME: u64 = 5000;
+
+/// The file in the data directory that names the Redis until `REPLICAOF NO ONE`, so that a restart does not hide a migration.
+const MARKER: &str = "replicaof";
+
+/// The state of the thread, for `INFO` and `ROLE`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Stage {
+    Connects,
+    Snapshots,
+    Follows,
+    /// The thread has given up, or was told to end.
+    Ended,
+}
+
+/// The state that the thread and the server share.
+#[derive(Debug, Default)]
+pub(crate) struct FollowProgress {
+    stage: AtomicU8,
+    /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
+    is_leaving: AtomicBool,
+    pub(crate) stops: AtomicBool,
+    /// True if everything is executed up to the end that the Redis has named.
+    is_confirmed: AtomicBool,
+    /// True if the thread has given up.
+    pub(crate) has_failed: AtomicBool,
+    /// True if the snapshot is complete.
+    pub(crate) is_whole: AtomicBool,
+    /// True if clients have written here since the snapshot began, or another site has changed something.
+    pub(crate) has_writes: AtomicBool,
+    /// The replication ID of the Redis, to which the offsets refer.
+    pub(crate) history: Mutex<Option<String>>,
+    /// The place in the changes of the Redis up to which they are executed here, in bytes.
+    pub(crate) offset: AtomicU64,
+    /// The place up to which the thread must come before it ends, if it is known.
+    end: AtomicU64,
+    /// The time of the latest bytes, by [`steady`].
+    pub(crate) heard: AtomicU64,
+    pub(crate) summary: Mutex<Summary>,
+    pub(crate) problem: Mutex<String>,
+    /// The error with which the Redis has refused to name the end.
+    refusal: Mutex<String>,
+    /// The connections, so that they can be cut.
+    pub(crate) link: Mutex<Option<TcpStream>>,
+    /// The address from which the thread writes to this server.
+    pub(crate) own: Mutex<String>,
+}
+
+/// A Redis that this site follows.
+pub(crate) struct Following {
+    pub(crate) source: Source,
+    pub(crate) progress: Arc<FollowProgress>,
+    /// The ranges whose keys are replicated.
+    ranges: Vec<u16>,
+    /// The reasons for missing data that are in the server's log.
+    reported: Vec<String>,
+}
+
+impl Following {
+    /// Tells the thread to end. A snapshot ends at once. After it, the thread first executes what the Redis has changed so far, unless
+    /// this is called again.
+    pub(crate) fn stop(&self) {
+        let (source, progress) = (self.source.clone(), Arc::clone(&self.progress));
+        let is_again = progress.is_leaving.swap(true, Relaxed);
+        if is_again || !progress.is_whole.load(Relaxed) || progress.stage() == Stage::Ended {
+            return progress.stop();
+        }
+        spawn(move || {
+            // A full sync can give the Redis a new replication ID after it has answered.
+            let mut refusal = String::new();
+            let is_confirmed = (0..2)
+                .find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| progress.wait_for(&end)));
+            *lock(&progress.refusal) = refusal;
+            progress.is_confirmed.store(is_confirmed == Some(true), Relaxed);
+            progress.stop();
+        });
+    }
+}
+
+impl Server {
+    /// Begins to follow a Redis.
+    pub(crate) fn follow(&mut self, source: Source) -> std::io::Result<()> {
+        let marker = self.directory.join(MARKER);
+        fs::write(&marker, source.to_string())?;
+        fs::File::open(&marker)?.sync_all()?;
+        fs::File::open(&self.directory)?.sync_all()?;
+        let progress = Arc::new(FollowProgress::default());
+        let follower = Follower::new(source.clone(), Target::of(self), Arc::clone(&progress));
+        spawn(move || follower.run());
+        self.following = Some(Following { source, progress, ranges: self.held(), reported: Vec::new() });
+        self.migration.last = None;
+        Ok(())
+    }
+
+    /// Returns the reply to `REPLICAOF NO ONE` if no Redis is followed.
+    pub(crate) fn farewell_after_restart(&self) -> String {
+        let warning = self.interrupted_migration();
+        self.remove_marker();
+        warning.map_or_else(|| "OK".to_owned(), |warning| format!("OK, but {warning}"))
+    }
+
+    fn interrupted_migration(&self) -> Option<String> {
+        let source = fs::read(self.directory.join(MARKER)).ok()?;
+        Some(format!(
+            "a restart has ended the replication from {}: its later changes are missing",
+            source.escape_ascii()
+        ))
+    }
+
+    fn remove_marker(&self) {
+        match fs::remove_file(self.directory.join(MARKER)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                self.logger.log(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
+            }
+            _ => {}
+        }
+    }
+
+    /// Tells the operator the state of the link to the Redis. Forgets the Redis once this site no longer follows it, and wakes the client
+    /// that waits for that.
+    pub(crate) fn watch_following(&mut self) {
+        self.watch_replays();
+        if !std::mem::replace(&mut self.migration.has_started, true)
+            && let Some(warning) = self.interrupted_migration().filter(|_| self.following.is_none())
+        {
+            self.logger.log(Level::Warning, warning);
+        }
+        let Some(mut following) = self.following.take() else { return };
+        let (source, progress) = (following.source.to_string(), Arc::clone(&following.progress));
+        if following.ranges != self.held() {
+            following.ranges = self.held();
+            progress.fail("a range has moved to or from this server".to_owned());
+        }
+        let (stage, problem) = (progress.stage(), progress.problem());
+        if !problem.is_empty() {
+            self.shard.logger.link_state(&source, &problem);
+        } else if stage == Stage::Follows {
+            self.shard.logger.link_state(&source, IN_SYNC);
+        }
+        for (reason, left_out) in &lock(&progress.summary).left_out {
+            if !following.reported.contains(reason) {
+                following.reported.push(reason.clone());
+                self.logger
+                    .log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
+            }
+        }
+        if stage == Stage::Ended && progress.stops.load(Relaxed) {
+            self.shard.logger.forget(&source);
+            self.remove_marker();
+            self.migration.last = Some(following);
+            self.news.send_modify(|times| *times += 1);
+        } else {
+            self.following = Some(following);
+        }
+    }
+
+    /// Writes the lines of `INFO` about evictions at other sites, and about the Redis that was followed last.
+    pub(crate) fn write_last_migration(&self, text: &mut String) -> fmt::Result {
+        self.write_evictions(text)?;
+        let Some(Following { source, progress, .. }) = &self.migration.last else { return Ok(()) };
+        write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.farewell())
+    }
+}
+
+impl FollowProgress {
+    pub(crate) fn stage(&self) -> Stage {
+        match self.stage.load(Relaxed) {
+            0 => Stage::Connects,
+            1 => Stage::Snapshots,
+            2 => Stage::Follows,
+            _ => Stage::Ended,
+        }
+    }
+
+    /// Returns the place up to which the changes of the Redis are executed here, in bytes.
+    pub(crate) fn offset(&self) -> u64 {
+        self.offset.load(Relaxed)
+    }
+
+    /// Writes the lines of `INFO` about it.
+    pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
+        let stage = self.stage();
+        let link = if stage == Stage::Follows { "up" } else { "down" };
+        let heard = steady().saturating_sub(self.heard.load(Relaxed)) / 1000;
+        write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{heard}\r\n")?;
+        let (snapshots, offset) = (u8::from(stage == Stage::Snapshots), self.offset());
+        write!(
+            text,
+            "master_sync_in_progress:{snapshots}\r\nslave_repl_offset:{offset}\r\nslave_read_only:0\r\n"
+        )?;
+        let summary = lock(&self.summary);
+        for (name, number) in
+            [("keys", summary.keys), ("commands", summary.commands), ("left_out", summary.total_left_out())]
+        {
+            write!(text, "master_sync_{name}:{number}\r\n")?;
+        }
+        for (at, (reason, left_out)) in summary.left_out.iter().enumerate() {
+            write!(text, "master_left_out{at}:{}\r\n", left_out.describe(reason))?;
+        }
+        write!(text, "master_link_problem:{}\r\n", self.problem())
+    }
+
+    fn problem(&self) -> String {
+        lock(&self.problem).clone()
+    }
+
+    /// Notes a write of a client. After that, a new snapshot of the Redis would undo it.
+    pub(crate) fn note_write(&self, client: &str) {
+        if !self.has_writes.load(Relaxed) && *lock(&self.own) != client {
+            self.note_changes();
+        }
+    }
+
+    /// Notes changes that are not those of the Redis, here or at another site.
+    pub(crate) fn note_changes(&self) {
+        self.has_writes.store(true, Relaxed);
+    }
+
+    /// Returns the reply to `REPLICAOF NO ONE` after the end. It is `OK` only if nothing is missing.
+    pub(crate) fn farewell(&self) -> String {
+        let summary = lock(&self.summary);
+        let (keys, missing) = (summary.keys, self.end.load(Relaxed).saturating_sub(self.offset()));
+        let (mut problems, has_failed) = (Vec::new(), self.has_failed.load(Relaxed));
+        if !self.is_whole.load(Relaxed) {
+            problems.push(format!(
+                "the snapshot is incomplete: {keys} keys have arrived, and FLUSHALL removes them"
+            ));
+        } else if missing > 0 && !has_failed {
+            problems.push(format!("the link was lost before the last {missing} bytes of changes"));
+        } else if !self.is_confirmed.load(Relaxed) && !has_failed {
+            problems.push("Redis has not confirmed the end: its last changes may be missing".to_owned());
+        }
+        if has_failed {
+            problems
+                .push(format!("the replication has failed, so changes may be missing: {}", self.problem()));
+        }
+        let refusal = lock(&self.refusal).replace(char::is_control, " ");
+        if !refusal.is_empty() {
+            problems.push(format!("Redis refuses INFO: {refusal}"));
+        }
+        let left_out = summary.left_out.iter();
+        problems
+            .extend(left_out.map(|(reason, left_out)| format!("left out: {}", left_out.describe(reason))));
+        if problems.is_empty() { "OK".to_owned() } else { format!("OK, but {}", problems.join("; ")) }
+    }
+
+    /// Waits until the changes up to an offset of a history are executed here. Returns false if the link stays lost, and `None` if it
+    /// has another history.
+    fn wait_for(&self, (history, end): &(Option<String>, u64)) -> Option<bool> {
+        let mut linked = steady();
+        while !self.stops.load(Relaxed) {
+            let is_same = history.is_none() || *lock(&self.history) == *history;
+            self.end.store(if is_same { *end } else { 0 }, Relaxed);
+            match self.stage() {
+                Stage::Follows if is_same && self.offset() >= *end => return Some(true),
+                Stage::Follows if is_same => linked = steady(),
+                Stage::Snapshots => linked = steady(),
+                Stage::Connects | Stage::Follows if steady() < linked + RESUME => {}
+                Stage::Follows => return None,
+                Stage::Connects | Stage::Ended => break,
+            }
+            park_timeout(SHORT);
+        }
+        Some(false)
+    }
+
+    /// Lets the thread give up.
+    pub(crate) fn fail(&self, problem: String) {
+        if !self.has_failed.swap(true, Relaxed) {
+            *lock(&self.problem) = problem;
+        }
+        self.cut();
+    }
+
+    fn stop(&self) {
+        self.stops.store(true, Relaxed);
+        self.cut();
+    }
+
+    /// Returns true if the thread is to end.
+    pub(crate) fn is_over(&self) -> bool {
+        self.stops.load(Relaxed) || self.has_failed.load(Relaxed)
+    }
+
+    /// Ends the connection to the Redis.
+    pub(crate) fn cut(&self) {
+        if let Some(link) = lock(&self.link).take() {
+            // It may have ended already.
+            let _ = link.shutdown(Shutdown::Both);
+        }
+    }
+
+    pub(crate) fn set(&self, stage: Stage) {
+        self.stage.store(stage as u8, Relaxed);
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

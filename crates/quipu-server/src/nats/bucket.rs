@@ -1,0 +1,303 @@
+//! The snapshot, as an object in a bucket: chunks on a subject of their own, and a *meta* message that names this subject.
+//!
+//! A meta message is stored only if the previous one is still the one that its author found at the beginning. So storing one
+//! cancels all unfinished snapshots, and their chunks can be removed. `put` of `async-nats` has no such condition.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use async_nats::jetstream::Context;
+use async_nats::jetstream::message::PublishMessage;
+use async_nats::jetstream::object_store::{self, Object, ObjectStore};
+use async_nats::jetstream::stream::{LastRawMessageErrorKind, Stream};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE;
+use futures_util::StreamExt;
+use quipu_site::SnapshotStep;
+use quipu_store::lean;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+
+use super::error::{Error, FailureKind, failed};
+use super::retention;
+use super::traffic::Traffic;
+use crate::clock::instant;
+use crate::net::framing::{frame, receive_bytes};
+use crate::net::resp::hex;
+
+/// The name of the object.
+const COPY: &str = "0";
+
+/// The size of a chunk, in bytes.
+const CHUNK: usize = 128 << 10;
+
+/// Longest part of a snapshot, in bytes.
+const LONGEST: usize = 1 << 30;
+
+/// Time without a new chunk after which unfinished snapshots are removed.
+const ABANDONED: Duration = Duration::from_mins(1);
+
+const NO_BUCKET: &str = "NATS has no object store for snapshots";
+const CANNOT_READ: &str = "cannot read the snapshot";
+const CANNOT_WRITE: &str = "cannot write a snapshot";
+
+/// The ids of objects, each with its number of chunks.
+type ChunkCounts = Vec<(String, usize)>;
+
+pub(crate) struct Bucket {
+    name: String,
+    context: Context,
+    traffic: Rc<Traffic>,
+    objects: ObjectStore,
+    stream: Stream<()>,
+    /// The beginning of the ids of this site's snapshots. `None` if it writes nothing.
+    author: Option<String>,
+    loading: Mutex<Option<Object>>,
+    saving: Mutex<Option<Saving>>,
+    /// True if this session has found a complete snapshot.
+    had_snapshot: Cell<bool>,
+    /// The unfinished snapshots, and the time since which they have not changed.
+    unfinished: RefCell<(ChunkCounts, Instant)>,
+}
+
+/// A snapshot that is being written.
+struct Saving {
+    id: String,
+    /// The sequence number of the meta message that it replaces.
+    replaces: u64,
+    digest: Sha256,
+    size: usize,
+    chunks: usize,
+}
+
+/// The content of the bucket.
+struct Content {
+    /// The meta message and its sequence number, or 0.
+    meta: Value,
+    sequence: u64,
+    /// True if the meta message names a snapshot that has all its chunks.
+    is_complete: bool,
+    unfinished: ChunkCounts,
+}
+
+impl Bucket {
+    /// Opens the bucket, and creates it if necessary.
+    pub(crate) async fn open(
+        (context, traffic): (&Context, &Rc<Traffic>),
+        name: &str,
+        replicas: usize,
+        site: Option<&str>,
+    ) -> Result<Self, Error> {
+        let objects = if let Ok(objects) = context.get_object_store(name).await {
+            objects
+        } else {
+            let config = object_store::Config {
+                bucket: name.to_owned(),
+                num_replicas: replicas,
+                ..Default::default()
+            };
+            context.create_object_store(config).await.map_err(failed(NO_BUCKET))?
+        };
+        Ok(Self {
+            name: name.to_owned(),
+            context: context.clone(),
+            traffic: Rc::clone(traffic),
+            objects,
+            stream: context.get_stream_no_info(format!("OBJ_{name}")).await.map_err(failed(NO_BUCKET))?,
+            author: site.map(|site| hex(&Sha256::digest(site)[..4])),
+            loading: Mutex::default(),
+            saving: Mutex::default(),
+            had_snapshot: Cell::new(false),
+            unfinished: RefCell::new((Vec::new(), instant())),
+        })
+    }
+
+    /// Fails if the bucket can lose the snapshot, or has lost it. Removes abandoned snapshots.
+    pub(crate) async fn check(&self) -> Result<(), Error> {
+        let content = self.content().await?;
+        if self.had_snapshot.replace(content.is_complete) && !content.is_complete {
+            return Err(Error::new("the snapshot was removed from NATS"));
+        }
+        let is_abandoned = {
+            let mut unfinished = self.unfinished.borrow_mut();
+            if unfinished.0 != content.unfinished {
+                *unfinished = (content.unfinished.clone(), instant());
+            }
+            !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDONED
+        };
+        // Older releases cannot start from a snapshot that lacks chunks.
+        let is_damaged =
+            !content.is_complete && content.meta["chunks"].as_u64().is_some_and(|chunks| chunks > 0);
+        if self.author.is_some() && (is_abandoned || is_damaged) {
+            self.clean(content).await?;
+        }
+        Ok(())
+    }
+
+    /// Opens the snapshot, and returns its first part. One that lacks chunks counts as none.
+    pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, Error> {
+        if !self.content().await?.is_complete {
+            return Ok(None);
+        }
+        let object = async { self.objects.get(COPY).await.map_err(failed(CANNOT_READ)) };
+        *self.loading.lock().await = Some(self.traffic.wait(object).await?);
+        self.load_more().await
+    }
+
+    pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, Error> {
+        let mut loading = self.loading.lock().await;
+        let Some(object) = &mut *loading else { return Ok(None) };
+        receive_bytes(object, LONGEST).await.map(Some).map_err(failed(CANNOT_READ))
+    }
+
+    /// Frees the chunks that were read ahead.
+    pub(crate) async fn end_loading(&self) {
+        *self.loading.lock().await = None;
+    }
+
+    pub(crate) async fn save(&self, step: SnapshotStep) -> Result<(), Error> {
+        let mut saving = self.saving.lock().await;
+        match (step, &mut *saving) {
+            (SnapshotStep::Begin, _) => *saving = Some(self.begin().await?),
+            (SnapshotStep::Part(part), Some(saving)) => {
+                let part = frame(Vec::new(), &part).map_err(failed(CANNOT_WRITE))?;
+                for chunk in part.chunks(CHUNK) {
+                    saving.digest.update(chunk);
+                    (saving.size, saving.chunks) = (saving.size + chunk.len(), saving.chunks + 1);
+                    let message = (PublishMessage::build().payload(chunk.to_vec().into()), chunk.len());
+                    self.traffic
+                        .store(&self.context, &self.subject(&saving.id), message, CANNOT_WRITE)
+                        .await?;
+                }
+            }
+            (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
+            (_, None) => return Err(Error::new(format!("{CANNOT_WRITE}: it has not begun"))),
+        }
+        Ok(())
+    }
+
+    async fn begin(&self) -> Result<Saving, Error> {
+        let (content, author) = (self.content().await?, self.author.as_deref().unwrap_or_default());
+        // Otherwise a site that is interrupted again and again would fill the bucket.
+        let has_own = content.unfinished.iter().any(|(id, _)| id.starts_with(author));
+        let replaces =
+            if has_own { self.clean(content).await?.ok_or_else(overtaken)? } else { content.sequence };
+        let id = format!("{author}{:016x}", fastrand::u64(..));
+        Ok(Saving { id, replaces, digest: Sha256::new(), size: 0, chunks: 0 })
+    }
+
+    async fn end(&self, saving: &Saving) -> Result<(), Error> {
+        let meta = json!({
+            "name": COPY,
+            "bucket": self.name,
+            "nuid": saving.id,
+            "size": saving.size,
+            "chunks": saving.chunks,
+            "digest": format!("SHA-256={}", URL_SAFE.encode(saving.digest.clone().finalize())),
+            "options": { "max_chunk_size": CHUNK },
+        });
+        let has_all = self.chunks().await?.contains(&(saving.id.clone(), saving.chunks));
+        if has_all && self.commit(&meta, saving.replaces).await?.is_some() {
+            return Ok(());
+        }
+        self.purge(&saving.id, None).await?;
+        Err(overtaken())
+    }
+
+    /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
+    async fn clean(&self, content: Content) -> Result<Option<u64>, Error> {
+        let none = || json!({ "name": COPY, "bucket": self.name, "nuid": "none", "deleted": true });
+        self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
+    }
+
+    /// Stores a meta message, and removes the earlier chunks that it does not name. Returns its sequence number, or `None` if
+    /// another site was faster.
+    async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, Error> {
+        let message = PublishMessage::build()
+            .payload(meta.to_string().into())
+            .header("Nats-Rollup", "sub")
+            .expected_last_subject_sequence(replaces);
+        let sequence =
+            self.traffic.store(&self.context, &self.meta_subject(), (message, 0), CANNOT_WRITE).await?;
+        if sequence.is_some() {
+            for (id, _) in self.chunks().await?.iter().filter(|(id, _)| meta["nuid"] != **id) {
+                self.purge(id, sequence).await?;
+            }
+        }
+        Ok(sequence)
+    }
+
+    /// Removes the chunks of an object, or those before a sequence number.
+    async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), Error> {
+        let purge = self.stream.purge().filter(self.subject(id)).sequence(before.unwrap_or(0));
+        let purge = async { purge.await.map(drop).map_err(failed("cannot remove an old snapshot")) };
+        self.traffic.wait(purge).await
+    }
+
+    async fn content(&self) -> Result<Content, Error> {
+        let mut before = self.meta().await?;
+        loop {
+            let mut chunks = self.chunks().await?;
+            let (sequence, meta) = &before;
+            let is_complete =
+                chunks.iter().any(|(id, count)| meta["nuid"] == **id && meta["chunks"] == *count);
+            if !is_complete && *sequence != 0 {
+                // Another snapshot may have replaced this one meanwhile.
+                let after = self.meta().await?;
+                if after.0 != *sequence {
+                    before = after;
+                    continue;
+                }
+            }
+            let (sequence, meta) = before;
+            chunks.retain(|(id, _)| meta["nuid"] != **id);
+            return Ok(Content { meta, sequence, is_complete, unfinished: chunks });
+        }
+    }
+
+    async fn meta(&self) -> Result<(u64, Value), Error> {
+        let meta = async {
+            match self.stream.get_last_raw_message_by_subject(&self.meta_subject()).await {
+                // A meta message that cannot be read names no snapshot.
+                Ok(meta) => Ok((meta.sequence, serde_json::from_slice(&meta.payload).unwrap_or_default())),
+                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok((0, Value::Null)),
+                Err(error) => Err(failed(CANNOT_READ)(error)),
+            }
+        };
+        self.traffic.wait(meta).await
+    }
+
+    /// Lists the chunks. Fails if the bucket's settings could lose some.
+    async fn chunks(&self) -> Result<ChunkCounts, Error> {
+        let list = async {
+            let prefix = self.subject("");
+            let subjects = self.stream.info_with_subjects(">").await.map_err(failed(NO_BUCKET))?;
+            retention::check(&subjects.info.config)?;
+            // Without a limit, the list would ask for a further page.
+            let count = usize::try_from(subjects.info.state.subjects_count).unwrap_or(usize::MAX);
+            let (mut subjects, mut chunks) = (subjects.take(count), Vec::new());
+            while let Some(subject) = subjects.next().await {
+                let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
+                chunks.extend(subject.strip_prefix(&prefix).map(|id| (id.to_owned(), count)));
+            }
+            lean::sort(&mut chunks);
+            Ok(chunks)
+        };
+        self.traffic.wait(list).await
+    }
+
+    fn subject(&self, id: &str) -> String {
+        format!("$O.{}.C.{id}", self.name)
+    }
+
+    fn meta_subject(&self) -> String {
+        format!("$O.{}.M.{}", self.name, URL_SAFE.encode(COPY))
+    }
+}
+
+fn overtaken() -> Error {
+    Error::new(format!("{CANNOT_WRITE}: another site has replaced or removed it"))
+        .of_kind(FailureKind::Transient)
+}

@@ -1,0 +1,142 @@
+//! Reading the log, with a limit on the bytes in flight.
+//!
+//! The ordered consumer of `async-nats` limits only the number of messages, and notices a silent server after half a minute.
+
+use std::time::Duration;
+
+use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
+use async_nats::jetstream::stream::Stream;
+use async_nats::jetstream::{self, Context};
+use async_nats::{Client, Message, StatusCode, Subscriber};
+use futures_util::{FutureExt, StreamExt};
+use quipu_crdt::NodeName;
+use quipu_site::StoredMessage;
+
+use super::engine::site_of;
+use super::error::{Error, FailureKind, failed};
+use super::traffic::Traffic;
+
+/// The limits of one pull request.
+const MAX_BYTES: usize = 2 << 20;
+const MAX_MESSAGES: usize = 16_384;
+
+/// Maximum number of messages that are passed on at a time.
+const MAX_BATCH: usize = 256;
+
+/// The duration of a pull request, and the interval at which NATS confirms an idle one.
+const EXPIRES: Duration = Duration::from_secs(20);
+const HEARTBEAT: Duration = Duration::from_secs(1);
+
+const CANNOT_READ: &str = "cannot read";
+
+/// An ephemeral consumer with at most one pull request.
+pub(crate) struct Consumer {
+    client: Client,
+    context: Context,
+    /// The subjects of pull requests, and of their replies.
+    subject: String,
+    inbox: String,
+    messages: Subscriber,
+    /// The position of the last message.
+    pub(crate) position: u64,
+    delivered: u64,
+    /// The messages and bytes that the pull request can still bring.
+    pending: (usize, usize),
+}
+
+impl Consumer {
+    /// Begins to read after a position.
+    pub(crate) async fn new(context: &Context, stream: &Stream<()>, position: u64) -> Result<Self, Error> {
+        let config = pull::Config {
+            deliver_policy: match position {
+                0 => DeliverPolicy::All,
+                _ => DeliverPolicy::ByStartSequence { start_sequence: position + 1 },
+            },
+            ack_policy: AckPolicy::None,
+            inactive_threshold: Duration::from_secs(30),
+            num_replicas: 1,
+            memory_storage: true,
+            ..pull::Config::default()
+        };
+        let consumer = stream.create_consumer(config).await.map_err(failed(CANNOT_READ))?;
+        let info = consumer.cached_info();
+        let subject = format!("$JS.API.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
+        let (client, context) = (context.client(), context.clone());
+        let inbox = client.new_inbox();
+        let messages = client.subscribe(inbox.clone()).await.map_err(failed(CANNOT_READ))?;
+        Ok(Self { client, context, subject, inbox, messages, position, delivered: 0, pending: (0, 0) })
+    }
+
+    /// Waits for the next messages.
+    pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, Error> {
+        let mut posted = Vec::new();
+        while posted.is_empty() {
+            let mut next = traffic.wait(self.next()).await?;
+            while let Some(message) = next {
+                posted.extend(self.take(message)?);
+                // Messages that have arrived already are passed on together.
+                next = if posted.len() < MAX_BATCH {
+                    self.messages.next().now_or_never().flatten()
+                } else {
+                    None
+                };
+            }
+        }
+        Ok(posted)
+    }
+
+    async fn next(&mut self) -> Result<Option<Message>, Error> {
+        if self.pending.0 == 0 || self.pending.1 == 0 {
+            let (expires, heartbeat) = (EXPIRES.as_nanos(), HEARTBEAT.as_nanos());
+            let request = format!(
+                r#"{{"batch":{MAX_MESSAGES},"max_bytes":{MAX_BYTES},"expires":{expires},"idle_heartbeat":{heartbeat}}}"#
+            );
+            let sent =
+                self.client.publish_with_reply(self.subject.clone(), self.inbox.clone(), request.into());
+            sent.await.map_err(failed(CANNOT_READ))?;
+            self.pending = (MAX_MESSAGES, MAX_BYTES);
+        }
+        self.messages.next().await.map(Some).ok_or_else(|| interrupted("the connection was lost"))
+    }
+
+    /// Returns the message of the log, or `None` for a status.
+    fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, Error> {
+        let description = message.description.as_deref().unwrap_or_default();
+        match message.status.unwrap_or(StatusCode::OK) {
+            StatusCode::OK => {}
+            StatusCode::IDLE_HEARTBEAT => {
+                let last = message.headers.as_ref().and_then(|headers| headers.get("Nats-Last-Consumer"));
+                let last = last.and_then(|last| last.as_str().parse().ok()).unwrap_or(self.delivered);
+                return if last == self.delivered {
+                    Ok(None)
+                } else {
+                    Err(interrupted("a delivery was lost"))
+                };
+            }
+            status if status == StatusCode::TIMEOUT || ends_request(description) => {
+                self.pending = (0, 0);
+                return Ok(None);
+            }
+            status => return Err(Error::new(format!("{CANNOT_READ}: {status} {description}"))),
+        }
+        self.pending = (self.pending.0.saturating_sub(1), self.pending.1.saturating_sub(message.length));
+        let message = jetstream::Message { message, context: self.context.clone() };
+        let info = message.info().map_err(|error| Error::new(format!("{CANNOT_READ}: {error}")))?;
+        self.delivered += 1;
+        if info.consumer_sequence != self.delivered {
+            return Err(interrupted("a delivery was lost"));
+        }
+        self.position = info.stream_sequence;
+        let site = NodeName::new(&site_of(message.subject.rsplit('.').next().unwrap_or_default()));
+        Ok(Some(StoredMessage { position: self.position, site, message: message.payload.to_vec() }))
+    }
+}
+
+/// Returns true for the status of a pull request that has reached a limit.
+fn ends_request(description: &str) -> bool {
+    matches!(description, "Message Size Exceeds MaxBytes" | "Batch Completed")
+}
+
+fn interrupted(reason: &str) -> Error {
+    Error::new(format!("{CANNOT_READ}: {reason}")).of_kind(FailureKind::Transient)
+}

@@ -1,0 +1,384 @@
+//! The requests to NATS JetStream.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, Stream};
+use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
+use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
+use futures_util::StreamExt;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+use quipu_crdt::NodeName;
+use quipu_site::{EngineReply, EngineRequest, StoredMessage};
+use tokio::sync::{Mutex, watch};
+
+use super::bucket::Bucket;
+use super::consumer::Consumer;
+use super::error::{Error, FailureKind, failed};
+use super::retention;
+use super::traffic::{MAX_WAIT, Traffic};
+use crate::cluster::Range;
+use crate::replication::shared_log::SharedLog;
+
+/// The name of a log without one.
+const NAME: &str = "quipu";
+
+/// Longest time that a request may take while a session begins.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Interval of the pings that close the socket of a session which has ended with unsent bytes.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+
+/// Maximum number of messages that wait to be written to the socket. Their senders also limit the bytes.
+const MAX_UNSENT: usize = 256;
+
+/// Longest message with its headers, in bytes.
+pub(crate) const LONGEST_MESSAGE: usize = 800_000;
+
+/// The number of servers that keep a new log, if NATS has several.
+const REPLICAS: usize = 3;
+
+/// Characters with a meaning in the subjects of NATS.
+const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add(b'%').add(b'$');
+
+/// The error if another process has appended as this site.
+const TWIN: &str = "two sites have the same name: give each its own with --site";
+
+/// An answer, with its content.
+pub(crate) enum NatsAnswer {
+    Appended(u64),
+    Read(Vec<StoredMessage>),
+    Part(Option<Vec<u8>>),
+    Saved,
+    /// The request needs no answer.
+    Trimmed,
+}
+
+impl NatsAnswer {
+    pub(crate) fn as_told(&self) -> EngineReply<'_> {
+        match self {
+            Self::Appended(position) => EngineReply::Appended(*position),
+            Self::Read(messages) => EngineReply::Read(messages),
+            Self::Part(part) => EngineReply::Part(part.as_deref()),
+            Self::Saved => EngineReply::Saved,
+            Self::Trimmed => EngineReply::Room,
+        }
+    }
+}
+
+/// A connection to NATS.
+pub(crate) struct Engine {
+    pub(crate) client: Client,
+    /// The name of the log, with which all subjects begin.
+    pub(crate) name: String,
+    /// The subject on which the servers of all ranges say what they hold, if the keys are spread.
+    pub(crate) directory: Option<String>,
+    context: Context,
+    stream: Stream<()>,
+    bucket: Bucket,
+    pub(crate) traffic: Rc<Traffic>,
+    subject: String,
+    /// The state of the connection.
+    events: watch::Receiver<Option<String>>,
+    reading: Mutex<Option<Consumer>>,
+    /// The number of messages that are missing after the first one, and the position of the last of them.
+    deleted: Cell<(u64, u64)>,
+}
+
+/// Returns the name of a log and the addresses of its servers.
+fn parts(address: &str) -> (String, Vec<String>) {
+    let mut name = NAME.to_owned();
+    let servers = address.split(',').map(|server| {
+        let (scheme, rest) = server.trim().split_once("://").unwrap_or(("nats", server.trim()));
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        if !path.is_empty() {
+            path.clone_into(&mut name);
+        }
+        format!("{scheme}://{host}")
+    });
+    let servers = servers.collect();
+    (name, servers)
+}
+
+/// Returns the part of a subject that names a site.
+pub(crate) fn token(site: &str) -> String {
+    utf8_percent_encode(site, SPECIAL).to_string()
+}
+
+/// Returns the name of the site whose part of a subject this is.
+pub(crate) fn site_of(token: &str) -> String {
+    percent_decode_str(token).decode_utf8_lossy().into_owned()
+}
+
+/// Returns true from version 2.10 of NATS on. Before, a replicated stream can accept two messages under the same condition.
+fn can_replicate(version: &str) -> bool {
+    let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0_u32));
+    (numbers.next(), numbers.next()) >= (Some(2), Some(10))
+}
+
+/// Refuses a stream that may not keep the messages of a site in order.
+fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
+    if replicas <= 1 || can_replicate(version) {
+        return Ok(());
+    }
+    Err(Error::new(format!(
+        "a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}"
+    )))
+}
+
+/// Creates the stream of a log, unless it is there. Returns the number of its replicas.
+async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, Error> {
+    let config = stream::Config {
+        name: stream.to_owned(),
+        subjects: vec![format!("{name}.0.*")],
+        max_message_size: -1,
+        num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
+        ..stream::Config::default()
+    };
+    let found = context
+        .get_or_create_stream(config)
+        .await
+        .map_err(failed("NATS has no stream for the shared log"))?;
+    retention::check(&found.cached_info().config)?;
+    let replicas = found.cached_info().config.num_replicas;
+    check_replicas(&about.version, replicas).map(|()| replicas)
+}
+
+/// Refuses to begin a stream beside those of another number of ranges. This server would serve other content than its cluster.
+async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Range>) -> Result<(), Error> {
+    if context.get_stream(own).await.is_ok() {
+        return Ok(());
+    }
+    let count = |stream: &str| {
+        let numbers = stream.strip_prefix(name)?.strip_prefix('-')?.strip_suffix("-0")?;
+        let (count, number) = numbers.split_once('-')?;
+        number.parse::<u16>().and(count.parse::<u16>()).ok()
+    };
+    // A user of NATS may not be allowed to list them.
+    let mut streams = context.stream_names();
+    while let Some(Ok(stream)) = streams.next().await {
+        if let Some(count) = count(&stream).filter(|count| range.is_none_or(|range| range.count != *count)) {
+            return Err(Error::new(format!(
+                "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Opens a connection. `events` receives the reason if it ends.
+async fn open(
+    log: &SharedLog,
+    servers: &[String],
+    site: NodeName,
+    events: watch::Sender<Option<String>>,
+) -> Result<Client, Error> {
+    let mut options = ConnectOptions::new()
+        .name(format!("quipu {site}"))
+        .connection_timeout(TIMEOUT)
+        .request_timeout(Some(TIMEOUT))
+        .ping_interval(PING_INTERVAL)
+        // The next session has a connection of its own.
+        .max_reconnects(1)
+        .client_capacity(MAX_UNSENT)
+        .event_callback(move |event| {
+            // The client drops the messages of a slow subscription.
+            if let Event::Disconnected | Event::Closed | Event::SlowConsumer(_) = event {
+                events.send_replace(Some("the connection was lost".to_owned()));
+            }
+            std::future::ready(())
+        });
+    if let Some(path) = &log.credentials {
+        let problem = format!("cannot use `{}`", path.display());
+        options = options
+            .credentials_file(path)
+            .await
+            .map_err(|error| Error::new(format!("{problem}: {error}")))?;
+    }
+    let servers: Vec<ServerAddr> =
+        servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
+    let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
+    if let Some((user, password)) = login {
+        let plain = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        options = options.user_and_password(plain(user), plain(password));
+    }
+    let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
+    let max = client.max_payload();
+    if max < LONGEST_MESSAGE {
+        return Err(Error::new(format!(
+            "NATS accepts only messages of {max} bytes: set max_payload to 1MB in its configuration"
+        )));
+    }
+    Ok(client)
+}
+
+impl Engine {
+    /// Connects to the log of a range, or to that of all keys.
+    pub(crate) async fn connect(
+        log: &SharedLog,
+        site: NodeName,
+        range: Option<Range>,
+    ) -> Result<Self, Error> {
+        let (tell, events) = watch::channel(None);
+        let (mut name, servers) = parts(&log.address);
+        let family = name.clone();
+        let directory = range.map(|_| format!("{name}.directory"));
+        if let Some(Range { number, count }) = range {
+            name = format!("{name}-{count}-{number}");
+        }
+        let client = open(log, &servers, site, tell).await?;
+        let context =
+            |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
+        let (first, context) = (context(TIMEOUT), context(MAX_WAIT));
+        let traffic = Rc::new(Traffic::new(client.statistics()));
+        let stream = format!("{name}-0");
+        check_ranges(&first, &family, &stream, range).await?;
+        let replicas = create(&first, &name, &stream, &client.server_info()).await?;
+        let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
+        let author = (!log.only_reads).then_some(site.as_str());
+        let bucket = traffic.wait(Bucket::open((&context, &traffic), &name, replicas, author)).await?;
+        bucket.check().await?;
+        Ok(Self {
+            subject: format!("{name}.0.{}", token(site.as_str())),
+            client,
+            name,
+            directory,
+            context,
+            stream,
+            bucket,
+            traffic,
+            events,
+            reading: Mutex::default(),
+            deleted: Cell::default(),
+        })
+    }
+
+    /// Waits until the connection is lost.
+    pub(crate) async fn lost(&self) -> Error {
+        let mut events = self.events.clone();
+        let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());
+        Error::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
+    }
+
+    /// Returns the positions of the first message, the last one, and this site's last one.
+    pub(crate) async fn state(&self) -> Result<(u64, u64, u64), Error> {
+        let info = self.info(false).await?;
+        let own = self.own().await?;
+        Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
+    }
+
+    /// Fails if NATS is silent, or could lose messages. Returns the highest position that the stream no longer has.
+    pub(crate) async fn check(&self) -> Result<u64, Error> {
+        self.bucket.check().await?;
+        self.removed().await
+    }
+
+    /// Does the same without the bucket.
+    pub(crate) async fn removed(&self) -> Result<u64, Error> {
+        let state = self.info(false).await?.state;
+        let first = state.first_sequence.max(1);
+        let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
+        if missing != self.deleted.get().0 {
+            let deleted = self.info(true).await?.state.deleted;
+            self.deleted.set((missing, deleted.into_iter().flatten().max().unwrap_or(0)));
+        }
+        Ok(self.deleted.get().1.max(first - 1))
+    }
+
+    async fn info(&self, with_deleted: bool) -> Result<stream::Info, Error> {
+        let info = self.stream.info_builder().with_deleted(with_deleted).fetch();
+        let info = self.traffic.wait(async { info.await.map_err(failed("NATS")) }).await?.info;
+        retention::check(&info.config)?;
+        check_replicas(&self.client.server_info().version, info.config.num_replicas).map(|()| info)
+    }
+
+    /// Returns the position of this site's last message, or 0.
+    async fn own(&self) -> Result<u64, Error> {
+        let own = async {
+            match self.stream.get_last_raw_message_by_subject(&self.subject).await {
+                Ok(message) => Ok(message.sequence),
+                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(0),
+                Err(error) => Err(failed("NATS")(error)),
+            }
+        };
+        self.traffic.wait(own).await
+    }
+
+    pub(crate) async fn carry_out(&self, ask: EngineRequest) -> Result<NatsAnswer, Error> {
+        match ask {
+            EngineRequest::Append(after, message) => {
+                self.append(after, message).await.map(NatsAnswer::Appended)
+            }
+            EngineRequest::Read(after) => self.read(after).await.map(NatsAnswer::Read),
+            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(NatsAnswer::Part),
+            EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsAnswer::Part),
+            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsAnswer::Saved),
+            EngineRequest::Trim(before) => {
+                let purge = self.stream.purge().sequence(before);
+                self.traffic
+                    .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
+                    .await?;
+                Ok(NatsAnswer::Trimmed)
+            }
+        }
+    }
+
+    async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, Error> {
+        let size = message.len();
+        let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
+        match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
+            Some(position) => Ok(position),
+            None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(FailureKind::Twin)),
+            // Usually another site has removed it, because a snapshot covers it.
+            None => {
+                Err(Error::new("cannot append: the previous message was removed")
+                    .of_kind(FailureKind::Transient))
+            }
+        }
+    }
+
+    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, Error> {
+        let mut reading = self.reading.lock().await;
+        let consumer = if let Some(consumer) = reading.take().filter(|consumer| consumer.position == after) {
+            consumer
+        } else {
+            self.bucket.end_loading().await;
+            self.traffic.wait(Consumer::new(&self.context, &self.stream, after)).await?
+        };
+        reading.insert(consumer).read(&self.traffic).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_can_have_several_servers_and_the_name_of_the_log() {
+        let parts = |address| {
+            let (name, servers) = parts(address);
+            (name, servers.join(" "))
+        };
+        assert_eq!(parts("nats://one:4222"), ("quipu".to_owned(), "nats://one:4222".to_owned()));
+        assert_eq!(
+            parts("one,tls://u:p@two:1/shop"),
+            ("shop".to_owned(), "nats://one tls://u:p@two:1".to_owned())
+        );
+    }
+
+    #[test]
+    fn only_newer_versions_of_nats_may_replicate_the_log() {
+        let versions = ["2.9.10", "2.10.27", "2.12.0-RC.1", "3.0.0"];
+        assert_eq!(versions.map(|version| check_replicas(version, 3).is_ok()), [false, true, true, true]);
+        assert!(check_replicas("2.9.10", 1).is_ok());
+    }
+
+    #[test]
+    fn every_name_of_a_site_is_one_part_of_a_subject() {
+        for name in ["paris", "eu.west 1", "a*>%", "Zürich"] {
+            assert!(!token(name).contains(['.', ' ', '*', '>']));
+            assert_eq!(site_of(&token(name)), name);
+        }
+    }
+}

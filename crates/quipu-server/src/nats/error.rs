@@ -1,0 +1,49 @@
+//! The errors that end a session.
+
+use std::fmt;
+
+/// An error, for the operator.
+#[derive(Debug)]
+pub(crate) struct Error {
+    text: String,
+    pub(crate) kind: FailureKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureKind {
+    /// The next session works, or finds the reason.
+    Transient,
+    /// Another process has appended as this site.
+    Twin,
+    /// NATS has refused to store something, and will probably do so again.
+    Refused,
+    Other,
+}
+
+impl Error {
+    pub(crate) fn new(text: impl Into<String>) -> Self {
+        Self { text: text.into(), kind: FailureKind::Other }
+    }
+
+    pub(crate) fn of_kind(self, kind: FailureKind) -> Self {
+        Self { kind, ..self }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// Returns an error with its cause.
+pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> Error {
+    move |error| describe(what, &error)
+}
+
+fn describe(what: &str, error: &dyn std::error::Error) -> Error {
+    let text = error.to_string();
+    // Some texts have their cause, and some not.
+    let cause = error.source().map(ToString::to_string).filter(|cause| !text.contains(cause.as_str()));
+    Error::new(format!("{what}: {text}{}", cause.map_or(String::new(), |cause| format!(": {cause}"))))
+}

@@ -1,0 +1,112 @@
+//! Timeouts that tell a silent connection from a slow one.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use async_nats::Statistics;
+use async_nats::jetstream::Context;
+use async_nats::jetstream::context::{PublishError, PublishErrorKind};
+use async_nats::jetstream::message::PublishMessage;
+use tokio::time::sleep;
+
+use super::error::{Error, FailureKind, failed};
+use crate::net::framing::SILENCE;
+use crate::tasks::Boxed;
+
+/// The longest wait for a reply on a busy connection.
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
+
+/// The bytes a second from which a connection counts as busy. Heartbeats alone stay below it.
+const BUSY: u64 = 16 << 10;
+
+/// The bytes that have crossed a connection.
+pub(crate) struct Traffic {
+    statistics: Arc<Statistics>,
+    /// Sent bytes whose arrival is confirmed. The socket also accepts bytes that never arrive.
+    confirmed: Cell<u64>,
+}
+
+impl Traffic {
+    pub(crate) const fn new(statistics: Arc<Statistics>) -> Self {
+        Self { statistics, confirmed: Cell::new(0) }
+    }
+
+    pub(crate) fn confirm(&self, bytes: usize) {
+        self.confirmed.update(|confirmed| confirmed + bytes as u64);
+    }
+
+    /// Waits for a reply. Fails after [`SILENCE`], unless other traffic explains the delay.
+    pub(crate) async fn wait<T>(&self, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let silence: Boxed<'_, Error> = Box::pin(self.silence());
+        tokio::select! {
+            biased;
+            reply = reply => reply,
+            error = silence => Err(error),
+        }
+    }
+
+    /// Stores a message in a stream. Returns its sequence number, or `None` if its condition does not hold.
+    pub(crate) async fn store(
+        &self,
+        context: &Context,
+        subject: &str,
+        (message, size): (PublishMessage, usize),
+        what: &'static str,
+    ) -> Result<Option<u64>, Error> {
+        let stored =
+            async { Ok(async { context.send_publish(subject.to_owned(), message).await?.await }.await) };
+        let stored: Result<_, PublishError> = self.wait(stored).await?;
+        self.confirm(size);
+        match stored {
+            Ok(stored) => Ok(Some(stored.sequence)),
+            Err(error) => match error.kind() {
+                PublishErrorKind::WrongLastSequence => Ok(None),
+                PublishErrorKind::Other => Err(failed(what)(error).of_kind(FailureKind::Refused)),
+                _ => Err(failed(what)(error)),
+            },
+        }
+    }
+
+    /// Counts single seconds, so that a time in which this process did not run counts as one.
+    async fn silence(&self) -> Error {
+        let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
+        let mut idle = 0;
+        for _ in 0..MAX_WAIT.as_secs() {
+            let before = total();
+            sleep(Duration::from_secs(1)).await;
+            idle = if total() - before < BUSY { idle + 1 } else { 0 };
+            if idle == SILENCE.as_secs() {
+                return Error::new(format!("no answer from NATS for {idle} seconds"));
+            }
+        }
+        Error::new(format!("no answer from NATS for {} seconds", MAX_WAIT.as_secs()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns true if a reply may take this many seconds, with this many other bytes a second.
+    async fn is_awaited(seconds: u64, bytes: usize) -> bool {
+        let traffic = Traffic::new(Arc::default());
+        let reply = async {
+            for _ in 0..2 * seconds {
+                traffic.confirm(bytes / 2);
+                sleep(Duration::from_millis(500)).await;
+            }
+            Ok(())
+        };
+        traffic.wait(reply).await.is_ok()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reply_may_be_late_only_behind_other_traffic() {
+        assert!(is_awaited(4, 0).await);
+        assert!(!is_awaited(6, 1000).await);
+        assert!(is_awaited(20, 100_000).await);
+        assert!(!is_awaited(40, 100_000).await);
+    }
+}

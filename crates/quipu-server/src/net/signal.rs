@@ -1,0 +1,61 @@
+//! Messages that only the two ends of a connection see. They belong to format 6.
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+/// The first format whose releases know signals.
+pub(crate) const SIGNALS: u8 = 6;
+
+/// The first byte of a signal. No [`Message`](quipu_site::Message) begins with it.
+const TAG: u8 = 0x7f;
+
+/// A message about the link itself. New kinds are added at the end, because the position is their number.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Signal<'a> {
+    /// Ends every batch, so it also shows that a site with nothing to send is alive.
+    Ack {
+        /// The number of bytes that the site has processed since the handshake.
+        received: u64,
+        /// True if forwarded commands publish faster than the site's links can carry.
+        is_overloaded: bool,
+        /// True while a script runs. The site sends no reports until its end.
+        is_busy: bool,
+        /// True if the site evicts keys when its memory is full.
+        may_evict: bool,
+    },
+    /// A part of a large message. Chunks of different classes can alternate.
+    Chunk {
+        class: u8,
+        offset: u64,
+        /// The length of the whole message.
+        length: u64,
+        bytes: &'a Bytes,
+    },
+    /// An earlier link has delivered `received` bytes of the frame that begins with `prefix`. Only the first message can be this.
+    Resume { prefix: &'a Bytes, received: u64 },
+    /// Published messages were dropped. Each channel has the age of its latest one, in milliseconds.
+    Dropped {
+        #[serde(borrow)]
+        channels: Vec<(&'a Bytes, u64)>,
+        /// The age of the latest message whose channel did not fit into the list.
+        unlisted: Option<u64>,
+    },
+    /// The site is stopping, and has sent all published messages.
+    Closing,
+}
+
+impl<'a> Signal<'a> {
+    /// Returns true if a message is a signal, which may be damaged.
+    pub(crate) fn is_one(message: &[u8]) -> bool {
+        message.first() == Some(&TAG)
+    }
+
+    /// Decodes a signal. Returns `None` for other messages and for damaged bytes.
+    pub(crate) fn decode(message: &'a [u8]) -> Option<Self> {
+        postcard::from_bytes(message.strip_prefix(&[TAG])?).ok()
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        postcard::to_extend(self, vec![TAG]).expect("a signal has no part that cannot be encoded")
+    }
+}

@@ -1,0 +1,194 @@
+//! Published messages for receivers without a link: read replicas, and the other servers of a sharded cluster.
+//!
+//! The limits are those of [links](super::congestion). Publishers wait for a full feed, unless its connection is down. A message that
+//! is dropped is counted, and the receiver disconnects the subscribers of its channel.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use quipu_site::Message;
+use tokio::sync::Notify;
+
+use super::congestion::{FULL, MAX_QUEUE};
+use super::missed::Missed;
+use crate::clock::steady;
+use crate::net::signal::Signal;
+use crate::pubsub::channels::Channels;
+use crate::server::Server;
+
+/// The approximate memory of a queued message without its bytes.
+const OVERHEAD: usize = 48;
+
+/// A queue of encoded messages. Each stays until its receiver has acknowledged it.
+#[derive(Default)]
+pub(crate) struct Feed {
+    messages: RefCell<VecDeque<Rc<[u8]>>>,
+    /// The number of messages that were taken and are not acknowledged.
+    in_flight: Cell<usize>,
+    memory: Cell<usize>,
+    missed: RefCell<Missed>,
+    has_missed: Cell<bool>,
+    /// True while the connection is down.
+    is_stalled: Cell<bool>,
+    /// True if nobody is known to listen, so that dropped messages do not count.
+    pub(crate) is_unheard: Cell<bool>,
+    wake: Notify,
+}
+
+impl Feed {
+    /// Queues a published message, or drops it if there is no room.
+    pub(crate) fn push(&self, message: Rc<[u8]>, channels: &Channels) {
+        if self.memory.get() >= if self.is_stalled.get() { FULL } else { MAX_QUEUE } {
+            return self.note_dropped(&message, channels);
+        }
+        self.insert(self.len(), message);
+    }
+
+    /// Waits until there is something to [take](Feed::take).
+    pub(crate) async fn ready(&self) {
+        while self.len() == self.in_flight.get() && !self.has_missed.get() {
+            self.wake.notified().await;
+        }
+    }
+
+    /// Returns the next messages: at most `limit` bytes, or a single larger one.
+    pub(crate) fn take(&self, limit: usize) -> Vec<Rc<[u8]>> {
+        self.push_missed();
+        let (messages, mut size) = (self.messages.borrow(), 0);
+        let fits = |message: &&Rc<[u8]>| {
+            let is_first = size == 0;
+            size += 4 + message.len();
+            is_first || size <= limit
+        };
+        let taken: Vec<_> = messages.range(self.in_flight.get()..).take_while(fits).cloned().collect();
+        self.in_flight.update(|in_flight| in_flight + taken.len());
+        taken
+    }
+
+    /// Removes the oldest message, and returns it.
+    pub(crate) fn acknowledge(&self) -> Option<Rc<[u8]>> {
+        let mut messages = self.messages.borrow_mut();
+        let message = messages.pop_front()?;
+        self.in_flight.update(|in_flight| in_flight.saturating_sub(1));
+        self.memory.update(|memory| memory - OVERHEAD - message.len());
+        if messages.is_empty() {
+            messages.shrink_to(64);
+        }
+        Some(message)
+    }
+
+    /// Accounts for a message that may not have arrived.
+    pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
+        let is_published = self.missed.borrow_mut().note_undelivered(message, steady()).is_some();
+        self.has_missed.set(true);
+        channels.count_dropped(u64::from(is_published && !self.is_unheard.get()));
+        self.wake.notify_one();
+    }
+
+    /// Returns the number of messages that are not acknowledged.
+    pub(crate) fn len(&self) -> usize {
+        self.messages.borrow().len()
+    }
+
+    /// Returns true if there is nothing to send or to acknowledge.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.len() == 0 && !self.has_missed.get()
+    }
+
+    pub(crate) const fn in_flight(&self) -> usize {
+        self.in_flight.get()
+    }
+
+    pub(crate) const fn memory(&self) -> usize {
+        self.memory.get()
+    }
+
+    pub(crate) const fn holds_publishers(&self) -> bool {
+        self.memory.get() >= FULL && !self.is_stalled.get()
+    }
+
+    /// Returns true if a clean stop should wait for this feed.
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.memory.get() > 0 && !self.is_stalled.get()
+    }
+
+    /// Queues the list of dropped messages, ahead of all messages that were not taken yet.
+    fn push_missed(&self) {
+        if self.has_missed.take()
+            && let Some(signal) = self.missed.borrow_mut().take(steady)
+        {
+            self.insert(self.in_flight.get(), signal.into());
+        }
+    }
+
+    fn insert(&self, index: usize, message: Rc<[u8]>) {
+        self.memory.update(|memory| memory + OVERHEAD + message.len());
+        self.messages.borrow_mut().insert(index, message);
+        self.wake.notify_one();
+    }
+}
+
+impl Server {
+    pub(crate) fn feeds(&self) -> impl Iterator<Item = &Feed> {
+        std::iter::once(&*self.readers).chain(self.ranges.iter().flat_map(crate::cluster::Ranges::feeds))
+    }
+
+    /// Notes that the connection of a feed is down. Drops its messages if one is in flight, or a new connection `has_failed`.
+    pub(crate) fn interrupt_feed(&mut self, feed: &Feed, has_failed: bool) {
+        feed.is_stalled.set(true);
+        if has_failed || feed.in_flight() > 0 {
+            while let Some(message) = feed.acknowledge() {
+                feed.note_dropped(&message, &self.channels);
+            }
+        }
+        self.update_congestion();
+    }
+
+    /// Notes that a feed has a connection.
+    pub(crate) fn resume_feed(&mut self, feed: &Feed) {
+        feed.is_stalled.set(false);
+        self.update_congestion();
+    }
+
+    /// Delivers a message of another server's feed.
+    pub(crate) fn receive_from_feed(&self, message: &[u8]) {
+        match Message::decode(message) {
+            Some(Message::Published { channel, payload }) => _ = self.channels.publish(channel, payload),
+            _ => self.disconnect_dropped(message),
+        }
+    }
+
+    /// Disconnects subscribers, if the message lists channels on which another server has dropped messages.
+    pub(crate) fn disconnect_dropped(&self, message: &[u8]) {
+        if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
+            self.disconnect_missed(channels, unlisted);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn a_full_feed_holds_publishers_and_a_stalled_one_drops_and_tells() {
+        let (feed, channels, payload) = (Feed::default(), Channels::default(), vec![0; FULL / 2]);
+        let message =
+            Message::Published { channel: Bytes::new(b"news"), payload: Bytes::new(&payload) }.encode();
+        let push = || feed.push(message.as_slice().into(), &channels);
+        for holds in [false, true, true] {
+            push();
+            assert_eq!((feed.holds_publishers(), channels.losses().0), (holds, 0));
+        }
+        feed.is_stalled.set(true);
+        push();
+        assert_eq!((feed.holds_publishers(), channels.losses().0, feed.len()), (false, 1, 3));
+        let [signal] = &feed.take(100)[..] else { panic!("the large message does not fit") };
+        assert!(
+            matches!(Signal::decode(signal), Some(Signal::Dropped { channels, .. }) if **channels[0].0 == *b"news")
+        );
+    }
+}

@@ -1,0 +1,58 @@
+//! The channels on which a site has missed published messages. The site learns them, and disconnects their subscribers.
+
+use std::collections::BTreeMap;
+
+use quipu_site::Message;
+use serde_bytes::Bytes;
+
+use crate::net::signal::Signal;
+
+/// The maximum memory of the names, in bytes. Beyond it, all of the site's subscribers are affected.
+const MAX_NAMES: usize = 1 << 20;
+
+/// The approximate memory of a name without its bytes.
+const OVERHEAD: usize = 64;
+
+/// The time of the latest dropped message of each channel, by the steady clock.
+#[derive(Default)]
+pub(crate) struct Missed {
+    channels: BTreeMap<Vec<u8>, u64>,
+    memory: usize,
+    unlisted: Option<u64>,
+}
+
+impl Missed {
+    pub(crate) fn note(&mut self, channel: &[u8], now: u64) {
+        if let Some(time) = self.channels.get_mut(channel) {
+            *time = now;
+        } else if self.memory + OVERHEAD + channel.len() <= MAX_NAMES {
+            self.memory += OVERHEAD + channel.len();
+            self.channels.insert(channel.to_vec(), now);
+        } else {
+            self.unlisted = Some(now);
+        }
+    }
+
+    /// Notes a message of the Pub/Sub queue that may not have arrived. Returns its channel if it was published by a client.
+    pub(crate) fn note_undelivered<'a>(&mut self, message: &'a [u8], now: u64) -> Option<&'a [u8]> {
+        if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
+            for (channel, _) in channels {
+                self.note(channel, now);
+            }
+            self.unlisted = unlisted.map(|_| now).or(self.unlisted);
+        }
+        let Message::Published { channel, .. } = Message::decode(message)? else { return None };
+        self.note(channel, now);
+        Some(channel)
+    }
+
+    /// Takes the channels as an encoded signal, unless there are none.
+    pub(crate) fn take(&mut self, now: impl FnOnce() -> u64) -> Option<Vec<u8>> {
+        if self.channels.is_empty() && self.unlisted.is_none() {
+            return None;
+        }
+        let (Self { channels, unlisted, .. }, now) = (std::mem::take(self), now());
+        let channels = channels.iter().map(|(name, time)| (Bytes::new(name), now - time)).collect();
+        Some(Signal::Dropped { channels, unlisted: unlisted.map(|time| now - time) }.encode())
+    }
+}

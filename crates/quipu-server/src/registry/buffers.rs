@@ -1,0 +1,380 @@
+//! Limits on the memory of clients: `client-output-buffer-limit` for each one, and `maxmemory-clients` for all together.
+//!
+//! As in Redis, a client that exceeds a limit is disconnected. Unlike in Redis, 0 selects a default instead of no limit.
+
+use std::cell::Cell;
+use std::cmp::Reverse;
+use std::fmt;
+use std::rc::Rc;
+use std::str::FromStr;
+
+use tokio::task::yield_now;
+
+use crate::config::size;
+use crate::logging::Level;
+use crate::server::{Client, Server};
+use crate::status::memory::available_memory;
+
+/// The default limit of one reply, in bytes. With `maxmemory`, it is twice that setting, within these bounds.
+const MIN_REPLY: u64 = 64 << 20;
+const MAX_REPLY: u64 = 2 << 30;
+
+/// The default budget of all clients is at least this on a small machine, and at least that with a small `maxmemory`.
+const MIN_BUDGET: u64 = 256 << 20;
+const MIN_BUDGET_WITH_MAXMEMORY: u64 = 512 << 20;
+
+const OUTPUT_LIMIT: &str = "its output exceeds client-output-buffer-limit";
+
+/// The limits of one class of clients. 0 means none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ClassLimit {
+    hard: u64,
+    /// The output may exceed this size for `seconds`.
+    soft: u64,
+    seconds: u64,
+}
+
+/// The setting `client-output-buffer-limit`. No client is in the class `replica`, because sites have links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OutputLimits {
+    normal: ClassLimit,
+    replica: ClassLimit,
+    pubsub: ClassLimit,
+}
+
+impl Default for OutputLimits {
+    fn default() -> Self {
+        Self {
+            normal: ClassLimit { hard: 0, soft: 0, seconds: 0 },
+            replica: ClassLimit { hard: 256 << 20, soft: 64 << 20, seconds: 60 },
+            pubsub: ClassLimit { hard: 32 << 20, soft: 8 << 20, seconds: 60 },
+        }
+    }
+}
+
+impl OutputLimits {
+    /// Returns these limits, with those of the named classes replaced.
+    pub(crate) fn with(mut self, text: &str) -> Result<Self, &'static str> {
+        let args: Vec<&str> = text.split_whitespace().collect();
+        let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
+            return Err("Wrong number of arguments in buffer limit configuration.");
+        };
+        for [class, hard, soft, seconds] in classes {
+            let class = match &*class.to_ascii_lowercase() {
+                "normal" => &mut self.normal,
+                "replica" | "slave" => &mut self.replica,
+                "pubsub" => &mut self.pubsub,
+                _ => return Err("Invalid client class specified in buffer limit configuration."),
+            };
+            let (Some(hard), Some(soft), Ok(seconds)) = (size(hard), size(soft), seconds.parse()) else {
+                return Err("Error in hard, soft or soft_seconds setting in buffer limit configuration.");
+            };
+            *class = ClassLimit { hard, soft, seconds };
+        }
+        Ok(self)
+    }
+}
+
+impl fmt::Display for OutputLimits {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let classes = [("normal", self.normal), (" slave", self.replica), (" pubsub", self.pubsub)];
+        classes.iter().try_for_each(|(name, it)| write!(f, "{name} {} {} {}", it.hard, it.soft, it.seconds))
+    }
+}
+
+/// The setting `maxmemory-clients`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MaxTotal {
+    Bytes(u64),
+    /// A percentage of `maxmemory`.
+    Percent(u64),
+}
+
+impl Default for MaxTotal {
+    fn default() -> Self {
+        Self::Bytes(0)
+    }
+}
+
+impl FromStr for MaxTotal {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parsed = match text.strip_suffix('%') {
+            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Percent),
+            None => size(text).map(Self::Bytes),
+        };
+        parsed.ok_or("argument must be a memory or percent value")
+    }
+}
+
+impl fmt::Display for MaxTotal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Bytes(bytes) => write!(f, "{bytes}"),
+            Self::Percent(percent) => write!(f, "{percent}%"),
+        }
+    }
+}
+
+/// The state that the buffers of all clients share.
+#[derive(Default)]
+pub(crate) struct Budget {
+    pub(crate) limits: Cell<OutputLimits>,
+    pub(crate) max_total: Cell<MaxTotal>,
+    /// The memory that this process may use, or 0 if it is unknown.
+    available: u64,
+    /// The sum of all buffers, without messages.
+    total: Cell<usize>,
+    /// The number of evicted clients whose tasks have not freed their memory yet.
+    evicting: Cell<usize>,
+}
+
+impl Budget {
+    pub(crate) fn of_machine() -> Self {
+        Self { available: available_memory(), ..Self::default() }
+    }
+
+    /// Returns the size of all buffers. Messages are left out, because subscribers share them.
+    pub(crate) fn total(&self) -> u64 {
+        self.total.get() as u64
+    }
+
+    /// Returns the limit of all buffers together.
+    fn limit(&self, max_memory: u64) -> u64 {
+        let chosen = match self.max_total.get() {
+            MaxTotal::Bytes(bytes) => bytes,
+            MaxTotal::Percent(percent) => max_memory / 100 * percent,
+        };
+        or(chosen, || {
+            let of_machine = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
+            or(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY).min(of_machine)
+        })
+    }
+}
+
+/// Returns a setting, or its default if it is 0.
+fn or(setting: u64, default: impl FnOnce() -> u64) -> u64 {
+    if setting > 0 { setting } else { default() }
+}
+
+/// A kind of buffer.
+#[derive(Clone, Copy)]
+pub(crate) enum Buffer {
+    /// Input that is not executed yet.
+    Input,
+    /// The queued commands and the watched keys of a transaction.
+    Transaction,
+    /// The names of channels and patterns.
+    Subscriptions,
+    /// The prefixes of `CLIENT TRACKING`.
+    Prefixes,
+    /// Replies that are not sent yet.
+    Output,
+    /// The unsent part of an HTTP response.
+    Response,
+}
+
+/// The sizes of one client's buffers, in bytes.
+#[derive(Default)]
+pub(crate) struct Buffers {
+    budget: Rc<Budget>,
+    sizes: [Cell<usize>; 6],
+    /// The size of the queued messages at the previous check.
+    previous_messages: Cell<usize>,
+    /// The number of consecutive checks at which the output exceeded the soft limit.
+    checks_over_soft_limit: Cell<u64>,
+    is_evicted: Cell<bool>,
+    /// True after `CLIENT NO-EVICT ON`.
+    pub(crate) is_protected: Cell<bool>,
+}
+
+impl Buffers {
+    pub(crate) fn new(budget: &Rc<Budget>) -> Self {
+        let mut buffers = Self::default();
+        buffers.budget = Rc::clone(budget);
+        buffers
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, buffer: Buffer) -> usize {
+        self.sizes[buffer as usize].get()
+    }
+
+    #[inline]
+    pub(crate) fn set(&self, buffer: Buffer, bytes: usize) {
+        let old = self.sizes[buffer as usize].replace(bytes);
+        self.budget.total.update(|total| total - old + bytes);
+    }
+
+    /// Yields until the evicted clients have freed their memory. All clients that are ready would otherwise run before them.
+    #[inline]
+    pub(crate) async fn wait_for_evictions(&self) {
+        while self.budget.evicting.get() > 0 {
+            yield_now().await;
+        }
+    }
+
+    pub(crate) fn total(&self) -> usize {
+        self.sizes.iter().map(Cell::get).sum()
+    }
+}
+
+impl Drop for Buffers {
+    fn drop(&mut self) {
+        self.budget.total.update(|total| total - self.total());
+    }
+}
+
+impl Client {
+    /// Counts a message for the client's queue. Returns false if it exceeds the hard limit; the client is then disconnected.
+    pub(crate) fn queue_message(&self, bytes: usize) -> bool {
+        let waiting = self.waiting.get() + bytes;
+        let fits = waiting as u64 <= or(self.buffers.budget.limits.get().pubsub.hard, || MAX_REPLY);
+        if fits {
+            self.waiting.set(waiting);
+        } else {
+            self.is_over_output_limit.set(true);
+            self.killed.notify_one();
+        }
+        fits
+    }
+
+    /// Returns the size of the replies and messages that are not sent yet.
+    pub(crate) fn output(&self) -> usize {
+        self.buffers.get(Buffer::Output) + self.buffers.get(Buffer::Response) + self.waiting.get()
+    }
+
+    fn class_limit(&self) -> ClassLimit {
+        let (state, limits) = (self.state.get(), self.buffers.budget.limits.get());
+        if state.names + state.patterns > 0 { limits.pubsub } else { limits.normal }
+    }
+
+    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
+    fn charged(&self) -> u64 {
+        (self.buffers.total() + self.waiting.get().min(self.buffers.previous_messages.get())) as u64
+    }
+}
+
+impl Server {
+    /// Returns the maximum size of the replies that wait for a client.
+    pub(crate) fn reply_limit(&self, client: &Client) -> usize {
+        let max_memory = self.config.max_memory;
+        let limit = or(client.class_limit().hard, || {
+            or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)
+        });
+        let budget = if client.buffers.is_protected.get() { u64::MAX } else { self.budget.limit(max_memory) };
+        usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
+    }
+
+    /// Disconnects the largest clients if all together exceed the budget.
+    #[inline]
+    pub(crate) fn enforce_budget(&mut self) {
+        if self.budget.total() > self.budget.limit(self.config.max_memory) {
+            self.evict_clients();
+        }
+    }
+
+    /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
+    pub(crate) fn check_buffers(&mut self) {
+        let is_over = |client: &&Rc<Client>| {
+            let ClassLimit { soft, seconds, .. } = client.class_limit();
+            let output = client.output() as u64;
+            let checks = &client.buffers.checks_over_soft_limit;
+            checks.set(if soft > 0 && output >= soft { checks.get() + 1 } else { 0 });
+            checks.get() > seconds.saturating_add(1)
+        };
+        for client in self.clients.values().filter(is_over) {
+            client.is_over_output_limit.set(true);
+            client.killed.notify_one();
+        }
+        self.evict_clients();
+        self.clients.values().for_each(|client| client.buffers.previous_messages.set(client.waiting.get()));
+    }
+
+    #[cold]
+    fn evict_clients(&mut self) {
+        let limit = self.budget.limit(self.config.max_memory);
+        let evictable = || self.clients.values().filter(|client| !client.buffers.is_protected.get());
+        let mut total: u64 = evictable().map(|client| client.charged()).sum();
+        if total <= limit {
+            return;
+        }
+        let mut largest: Vec<_> = evictable().map(|client| (Reverse(client.charged()), client.id)).collect();
+        quipu_store::lean::sort(&mut largest);
+        for (Reverse(size), id) in largest {
+            if total <= limit {
+                break;
+            }
+            total -= size;
+            // The client frees its memory in its next turn, and must not count until then.
+            let Some(client) = self.clients.remove(&id) else { continue };
+            client.killed.notify_one();
+            client.buffers.is_evicted.set(true);
+            self.budget.evicting.update(|count| count + 1);
+            self.stats.evicted_clients += 1;
+            self.report_disconnect(&client, &format!("all clients exceed maxmemory-clients ({limit} bytes)"));
+        }
+    }
+
+    /// Removes a client whose connection has ended.
+    pub(crate) fn remove_client(&mut self, client: &Client) {
+        self.clients.remove(&client.id);
+        if client.buffers.is_evicted.take() {
+            self.budget.evicting.update(|count| count - 1);
+        }
+        if client.is_over_output_limit.get() {
+            self.stats.output_limit_disconnections += 1;
+            self.report_disconnect(client, OUTPUT_LIMIT);
+        } else {
+            self.logger.log(Level::Verbose, format!("client {} disconnected", client.id));
+        }
+    }
+
+    fn report_disconnect(&self, client: &Client, reason: &str) {
+        let Client { id, address, command, .. } = client;
+        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", command.get());
+        self.logger.log(Level::Warning, text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_changes_only_the_classes_that_it_names() {
+        let limits = OutputLimits::default().with("NORMAL 1mb 2k 3 replica 0 0 0").unwrap();
+        assert_eq!(limits.to_string(), "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60");
+        for wrong in ["", "normal 1 2", "master 1 2 3", "normal x 2 3", "normal 1 2 -3"] {
+            assert!(limits.with(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_default_budget_follows_the_machine_and_maxmemory() {
+        let megabytes = |available: u64, setting: &str, max_memory: u64| {
+            let max_total = Cell::new(setting.parse().unwrap());
+            Budget { available: available << 20, max_total, ..Budget::default() }.limit(max_memory << 20)
+                >> 20
+        };
+        assert_eq!([megabytes(8000, "0", 0), megabytes(500, "0", 0)], [2000, 256]);
+        assert_eq!([50, 1000, 6000].map(|max_memory| megabytes(8000, "0", max_memory)), [512, 1000, 2000]);
+        assert_eq!(
+            [megabytes(8000, "3mb", 50), megabytes(8000, "10%", 100), megabytes(8000, "10%", 0)],
+            [3, 10, 2000]
+        );
+    }
+
+    #[test]
+    fn the_total_forgets_a_client_that_has_left() {
+        let budget = Rc::default();
+        let (one, other) = (Buffers::new(&budget), Buffers::new(&budget));
+        one.set(Buffer::Input, 5);
+        other.set(Buffer::Output, 9);
+        other.set(Buffer::Output, 7);
+        assert_eq!(budget.total(), 12);
+        drop(one);
+        assert_eq!(budget.total(), 7);
+    }
+}

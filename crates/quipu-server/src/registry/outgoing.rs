@@ -1,0 +1,210 @@
+//! Replies on their way to a client. They wait until the client's writes are as durable as configured.
+//!
+//! The task that commits changes sends the replies that waited for them, for all clients at once. A connection's own task
+//! runs again only when more input arrives, or if its client reads too slowly.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::rc::Rc;
+
+use quipu_site::Wal;
+use tokio::sync::Notify;
+
+use crate::config::Fsync;
+use crate::net::stream::WriteEnd;
+use crate::pubsub::channels::{Outbox, Push};
+use crate::registry::buffers::Buffer;
+use crate::server::Server;
+
+/// Maximum room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
+const ROOM: usize = 16 << 10;
+
+/// The size from which waiting replies give up their spare capacity, which no limit counts.
+const LARGE: usize = 2 << 20;
+
+/// The maximum size of the replies to one HTTP request. Their conversion to JSON takes several times as much.
+const MAX_IN_MEMORY: usize = 256 << 20;
+
+/// The sending half of a client's connection.
+pub(crate) struct Outgoing {
+    socket: WriteEnd,
+    bytes: RefCell<Vec<u8>>,
+    /// The number of `bytes` that were sent. Removing them after each write would move a large reply again and again.
+    sent: Cell<usize>,
+    /// Number of logs that the bytes wait for.
+    holds: Cell<usize>,
+    released: Notify,
+    outbox: Outbox,
+}
+
+/// Replies that wait for the log.
+pub(crate) struct Held {
+    outgoing: Rc<Outgoing>,
+    /// The end of the log after the commit that followed the commands. Unknown until that commit.
+    position: Option<u64>,
+    /// The client's changes are in the log before this position.
+    wrote: u64,
+    /// A result for the client may be in the log before this position, although its command made no later frame.
+    decided: u64,
+}
+
+impl Outgoing {
+    pub(crate) fn new(socket: WriteEnd, outbox: Outbox) -> Self {
+        let (bytes, holds) = (RefCell::default(), Cell::default());
+        Self { socket, bytes, sent: Cell::new(0), holds, released: Notify::new(), outbox }
+    }
+
+    /// Returns the socket, for a connection that turns out to be a link.
+    pub(crate) fn into_socket(self) -> WriteEnd {
+        self.socket
+    }
+
+    /// Takes what was sent to [memory](WriteEnd::Memory).
+    pub(crate) fn take_sent(&self) -> Vec<u8> {
+        if let WriteEnd::Memory(sent) = &self.socket { sent.take() } else { Vec::new() }
+    }
+
+    /// Returns the part of a client's limit that the next replies may take. [Memory](WriteEnd::Memory) keeps the earlier ones.
+    pub(crate) fn room(&self, limit: usize) -> usize {
+        let WriteEnd::Memory(sent) = &self.socket else { return limit };
+        limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
+    }
+
+    /// Returns true if everything was sent.
+    pub(crate) fn is_done(&self) -> bool {
+        self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
+    }
+
+    /// Waits until the replies no longer wait for the log.
+    pub(crate) async fn released(&self) {
+        while self.holds.get() > 0 {
+            self.released.notified().await;
+        }
+    }
+
+    /// Waits until everything was sent.
+    pub(crate) async fn finish(&self) -> io::Result<()> {
+        self.released().await;
+        while !self.is_done() {
+            self.socket.writable().await?;
+            self.send()?;
+        }
+        Ok(())
+    }
+
+    /// Takes the bytes of `from`, which becomes empty.
+    pub(crate) fn take(&self, from: &mut Vec<u8>) {
+        let mut bytes = self.bytes.borrow_mut();
+        if bytes.is_empty() {
+            std::mem::swap(&mut *bytes, from);
+        } else {
+            bytes.extend(std::mem::take(from));
+        }
+        if bytes.len() > LARGE {
+            bytes.shrink_to_fit();
+        }
+        self.outbox.client.buffers.set(Buffer::Output, bytes.len());
+    }
+
+    /// Sends as much as the operating system accepts at once.
+    fn send(&self) -> io::Result<()> {
+        let mut bytes = self.bytes.borrow_mut();
+        let rest = &bytes[self.sent.get()..];
+        match self.socket.try_write(rest) {
+            Ok(sent) if sent == rest.len() => {
+                bytes.clear();
+                bytes.shrink_to(ROOM);
+                self.sent.set(0);
+                let kept = if let WriteEnd::Memory(sent) = &self.socket { sent.borrow().len() } else { 0 };
+                self.outbox.client.buffers.set(Buffer::Output, kept);
+            }
+            Ok(sent) => self.sent.update(|before| before + sent),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Makes the bytes wait until one more call of [`Outgoing::release`].
+    pub(crate) fn hold(&self) {
+        self.holds.update(|holds| holds + 1);
+    }
+
+    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait for several logs wait for
+    /// the last call.
+    pub(crate) fn release(&self) {
+        self.holds.update(|holds| holds.saturating_sub(1));
+        if self.holds.get() > 0 {
+            return;
+        }
+        // After an error the connection's task finds the same one.
+        if self.send().is_err() || !self.is_done() {
+            // The receiver is gone if the connection has ended.
+            let _ = self.outbox.messages.send(Push::Rest);
+        }
+        self.released.notify_one();
+    }
+}
+
+impl Server {
+    /// Sends replies once everything that they depend on is durable: on disk with `--fsync always`, otherwise handed to
+    /// the operating system, which keeps it if the process is killed. With `--fsync always`, replies to reads wait as
+    /// well, because they can show changes of other clients. `--fsync log` does the same with the log that all sites share. A sale from a stock is always on disk before the reply.
+    pub(crate) fn reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) {
+        if !self.hold_reply(outgoing, wrote) {
+            outgoing.release();
+        }
+    }
+
+    /// Makes replies wait for the log of the entered shard. Returns false if they need not.
+    pub(crate) fn hold_reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) -> bool {
+        let client = &outgoing.outbox.client;
+        let decided = client.decided.get().filter(|(range, _)| *range == self.shard.range);
+        if decided.is_some() {
+            client.decided.set(None);
+        }
+        let decided = decided.map_or(0, |(_, end)| end);
+        let must_wait =
+            matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.wal.disk().written();
+        if must_wait {
+            outgoing.hold();
+            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
+            self.changed.notify_one();
+        }
+        must_wait
+    }
+
+    /// Notes that everything before the log's end was committed, and sends the replies that waited for it.
+    pub(crate) fn release_committed(&mut self) {
+        let end = self.wal.end();
+        let new = self.held.iter_mut().rev().take_while(|held| held.position.is_none());
+        new.for_each(|held| held.position = Some(end));
+        self.release();
+    }
+
+    /// Sends the replies that no longer have to wait. While the log cannot be written, only replies to writes wait.
+    pub(crate) fn release(&mut self) {
+        if self.held.is_empty() {
+            return;
+        }
+        let mut durable = self.wal.disk().durable();
+        if self.site.has_unsynced_escrow(&self.wal) {
+            durable.done = durable.done.min(self.wal.synced());
+        }
+        if self.config.fsync == Fsync::Log {
+            let known = self.site.known_to_shared_log();
+            durable.is_stuck |= known.is_none();
+            durable.done = durable.done.min(known.unwrap_or(0));
+        }
+        self.held.retain(|held| {
+            let Some(position) = held.position else { return true };
+            // A command that changed nothing has not made a frame.
+            let least = if held.wrote <= position { held.wrote } else { held.decided };
+            let is_due = durable.done >= position || durable.is_stuck && durable.done >= least;
+            if is_due {
+                held.outgoing.release();
+            }
+            !is_due
+        });
+    }
+}

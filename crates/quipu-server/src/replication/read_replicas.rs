@@ -1,0 +1,271 @@
+//! Published messages for read replicas.
+//!
+//! A site sends one batch at a time, and waits until NATS has processed it. Nobody knows the read replicas, so they cannot slow
+//! a publisher down. One that misses a batch disconnects its subscribers.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use async_nats::{Client, StatusCode, Subscriber};
+use futures_util::StreamExt;
+use quipu_site::Message;
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::shared_log::NatsSession;
+use crate::clock::steady;
+use crate::nats::error::{Error, FailureKind, failed};
+use crate::net::framing::frame;
+use crate::server::Server;
+use crate::shard::Handle;
+
+/// The first format whose releases know batches. Earlier ones get each message on its own.
+const BATCHES: u8 = 6;
+
+/// The first byte of a batch. No other message begins with it.
+const TAG: u8 = 0x7e;
+
+/// The bounds of the size of a batch, in bytes.
+const MIN_BATCH: usize = 16 << 10;
+const MAX_BATCH: usize = 512 << 10;
+
+/// The time by which a batch may delay the other traffic of the connection, in milliseconds.
+const MAX_DELAY: u64 = 200;
+
+/// The maximum size of a message in parts, in bytes: a channel and a payload of 512 MB each.
+const MAX_MESSAGE: usize = 1025 << 20;
+
+/// Time without a further part after which a message counts as lost, in milliseconds.
+const PART_TIMEOUT: u64 = 60_000;
+
+const FAILED: &str = "cannot pass on published messages";
+
+/// Several messages, each after its length, or a part of a large one.
+#[derive(Serialize, Deserialize)]
+struct PublishedBatch<'a> {
+    site: &'a str,
+    /// The number of earlier batches in the site's session.
+    number: u64,
+    is_first: bool,
+    is_last: bool,
+    bytes: &'a Bytes,
+}
+
+impl Server {
+    /// Publishes a message of a client at all servers that only read the log.
+    pub(crate) fn publish_to_readers(&self, channel: &[u8], payload: &[u8]) {
+        if !self.site.only_reads() {
+            let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
+            self.readers.push(message.encode().into(), &self.channels);
+        }
+    }
+
+    /// Passes on a message that a forwarded command has published. The linked sites have it already.
+    pub(crate) fn send_to_readers(&mut self, message: Vec<u8>) {
+        if self.ranges.is_some() {
+            self.relay_to_unlinked(&message.into());
+        } else {
+            self.readers.push(message.into(), &self.channels);
+        }
+        self.update_congestion();
+    }
+
+    /// Disconnects all subscribers, because messages on unknown channels may be lost.
+    fn miss_unknown(&self) {
+        self.channels.count_dropped(u64::from(self.channels.all().next().is_some()));
+        self.channels.disconnect(None, steady());
+    }
+}
+
+/// The sending end of a session.
+struct BatchSender<'a> {
+    session: &'a NatsSession,
+    subject: String,
+    /// The subject of confirmations.
+    inbox: String,
+    replies: Subscriber,
+    number: u64,
+    /// The size of a batch, in bytes.
+    limit: usize,
+    min_round_trip: u64,
+}
+
+/// Sends published messages to the servers that only read.
+pub(crate) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
+    let (feed, site) = (Rc::clone(&server.borrow().readers), server.borrow().site.name());
+    let (subject, inbox) = (subject(&session), session.engine.client.new_inbox());
+    let replies = session.engine.client.subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
+    let mut sender = BatchSender {
+        session: &session,
+        subject,
+        inbox,
+        replies,
+        number: 0,
+        limit: MIN_BATCH,
+        min_round_trip: u64::MAX,
+    };
+    server.borrow_mut().resume_feed(&feed);
+    loop {
+        feed.ready().await;
+        let (messages, waiting) = (feed.take(sender.limit), feed.len());
+        let is_heard = if server.borrow().site.store.format() >= BATCHES {
+            sender.send_batches(site.as_str(), &messages).await?
+        } else {
+            let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client.max_payload();
+            for message in messages.iter().filter(|message| !fits(message)) {
+                feed.note_dropped(message, &server.borrow().channels);
+            }
+            sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
+        };
+        feed.is_unheard.set(!is_heard);
+        // Messages that are older than every read replica's subscription need not be sent.
+        for _ in 0..if is_heard { messages.len() } else { waiting } {
+            feed.acknowledge();
+        }
+        server.borrow_mut().update_congestion();
+    }
+}
+
+impl BatchSender<'_> {
+    /// Returns false if no read replica listens.
+    async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, Error> {
+        let content = messages.iter().try_fold(Vec::new(), |content, message| frame(content, message));
+        let (content, mut sent) = (content.map_err(failed(FAILED))?, 0);
+        while let Some(part) = content[sent..].chunks(self.limit).next() {
+            let (is_first, is_last) = (sent == 0, sent + part.len() == content.len());
+            let batch =
+                PublishedBatch { site, number: self.number, is_first, is_last, bytes: Bytes::new(part) };
+            (self.number, sent) = (self.number + 1, sent + part.len());
+            if !self.send(vec![postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?]).await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Publishes messages, and adapts the size of a batch to their time. Returns false if no read replica listens.
+    async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, Error> {
+        let (engine, begin) = (&self.session.engine, steady());
+        let size: usize = messages.iter().map(Vec::len).sum();
+        let is_heard = engine.traffic.wait(self.confirm(&engine.client, messages)).await?;
+        engine.traffic.confirm(size);
+        let time = steady() - begin;
+        self.min_round_trip = self.min_round_trip.min(time);
+        if time > self.min_round_trip + MAX_DELAY {
+            self.limit = MIN_BATCH.max(self.limit / 2);
+        } else if time <= self.min_round_trip + MAX_DELAY / 2 && size >= self.limit / 2 {
+            self.limit = MAX_BATCH.min(2 * self.limit);
+        }
+        Ok(is_heard)
+    }
+
+    /// NATS handles the messages of a connection in order, so one to this site's inbox confirms all earlier ones.
+    async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, Error> {
+        let (count, mut unheard) = (messages.len(), 0);
+        for message in messages {
+            let sent = client.publish_with_reply(self.subject.clone(), self.inbox.clone(), message.into());
+            sent.await.map_err(failed(FAILED))?;
+        }
+        client.publish(self.inbox.clone(), Vec::new().into()).await.map_err(failed(FAILED))?;
+        while let Some(reply) = self.replies.next().await {
+            if reply.status != Some(StatusCode::NO_RESPONDERS) {
+                return Ok(unheard == 0 || unheard < count);
+            }
+            unheard += 1;
+        }
+        Err(Error::new(FAILED).of_kind(FailureKind::Transient))
+    }
+}
+
+/// The state of the messages that a read replica has received from one site.
+#[derive(Default)]
+struct Publisher {
+    next: Option<u64>,
+    /// The first parts of a large message, and the time of the latest one.
+    partial: Vec<u8>,
+    heard: u64,
+}
+
+impl Publisher {
+    /// Adds a batch. Returns false if an earlier one is lost, and the content that is complete.
+    fn add(&mut self, batch: &PublishedBatch<'_>, now: u64) -> (bool, Vec<u8>) {
+        let is_next = self.next.is_none_or(|next| [0, next].contains(&batch.number));
+        let is_whole = is_next && batch.is_first == self.partial.is_empty();
+        (self.next, self.heard) = (Some(batch.number + 1), now);
+        let fits = self.partial.len() + batch.bytes.len() <= MAX_MESSAGE;
+        if !is_whole || !fits {
+            self.partial = Vec::new();
+        }
+        if batch.is_first || !self.partial.is_empty() {
+            self.partial.extend_from_slice(batch.bytes);
+        }
+        (is_whole && fits, if batch.is_last { std::mem::take(&mut self.partial) } else { Vec::new() })
+    }
+}
+
+/// Delivers the published messages of other sites at a server that only reads. `was_down` is true if it may have missed some.
+pub(crate) async fn hear_all(
+    server: Rc<Handle>,
+    session: Rc<NatsSession>,
+    was_down: bool,
+) -> Result<(), Error> {
+    let mut messages = session.engine.client.subscribe(subject(&session)).await.map_err(failed(FAILED))?;
+    if was_down {
+        server.borrow().miss_unknown();
+    }
+    let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
+    while let Some(message) = messages.next().await {
+        let (server, now) = (server.borrow(), steady());
+        let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
+            server.receive_from_feed(&message.payload);
+            continue;
+        };
+        let Ok(batch) = postcard::from_bytes::<PublishedBatch<'_>>(batch) else {
+            server.miss_unknown();
+            continue;
+        };
+        let count = sources.len();
+        sources.retain(|_, source| source.partial.is_empty() || now < source.heard + PART_TIMEOUT);
+        let has_timed_out = sources.len() < count;
+        let (is_whole, content) = sources.entry(batch.site.to_owned()).or_default().add(&batch, now);
+        if has_timed_out || !is_whole {
+            server.miss_unknown();
+        }
+        let mut rest = &content[..];
+        while let Some((length, more)) = rest.split_first_chunk()
+            && let Some((message, more)) = more.split_at_checked(u32::from_le_bytes(*length) as usize)
+        {
+            server.receive_from_feed(message);
+            rest = more;
+        }
+    }
+    Ok(())
+}
+
+fn subject(session: &NatsSession) -> String {
+    format!("{}.published", session.engine.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_batch_or_part_is_noticed() {
+        let mut source = Publisher::default();
+        for (number, is_first, is_last, expected) in [
+            (7, true, false, (true, "")),
+            (8, false, true, (true, "xx")),
+            (10, true, true, (false, "x")),
+            (11, true, false, (true, "")),
+            (13, false, true, (false, "")),
+            (14, true, false, (true, "")),
+            // A new session begins within a message, and another one between messages.
+            (0, true, true, (false, "x")),
+            (0, true, true, (true, "x")),
+        ] {
+            let batch = PublishedBatch { site: "paris", number, is_first, is_last, bytes: Bytes::new(b"x") };
+            assert_eq!(source.add(&batch, 0), (expected.0, expected.1.into()), "{number}");
+        }
+    }
+}

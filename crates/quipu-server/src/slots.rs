@@ -1,0 +1,129 @@
+//! The slot of a key, as in Redis Cluster.
+
+use std::ops::RangeInclusive;
+
+use quipu_store::lean;
+
+use crate::client::commands::Known;
+
+/// The number of slots.
+pub(crate) const SLOTS: u16 = 16_384;
+
+/// One of the ranges of slots into which the keys of a cluster are divided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Range {
+    /// Its number, beginning with 0.
+    pub number: u16,
+    /// The number of all ranges.
+    pub count: u16,
+}
+
+impl Range {
+    /// Returns the slots of the range.
+    pub fn slots(self) -> RangeInclusive<u16> {
+        let first = |number: u32| (number * u32::from(SLOTS)).div_ceil(u32::from(self.count));
+        let number = u32::from(self.number);
+        let [first, end] = [number, number + 1].map(|number| u16::try_from(first(number)).unwrap_or(SLOTS));
+        first..=end - 1
+    }
+
+    /// Returns all ranges of the cluster.
+    pub(crate) fn all(self) -> impl Iterator<Item = Self> {
+        (0..self.count).map(move |number| Self { number, ..self })
+    }
+
+    /// Returns true if all keys of a command belong to the range.
+    pub(crate) fn holds(self, command: Known, args: &[&[u8]]) -> bool {
+        command.keys(args).into_iter().all(|key| self.of_slot(slot(key)) == self)
+    }
+
+    /// Returns the range that a slot belongs to.
+    pub(crate) fn of_slot(self, slot: u16) -> Self {
+        let number = u32::from(slot) * u32::from(self.count) / u32::from(SLOTS);
+        Self { number: u16::try_from(number).unwrap_or(self.count), ..self }
+    }
+}
+
+/// Reads numbers of ranges, such as `0-3` or `0,2,5`.
+pub fn numbers(text: &str) -> Option<Vec<u16>> {
+    let mut numbers = Vec::new();
+    for part in text.split([',', ' ']).filter(|part| !part.is_empty()) {
+        let (begin, end) = part.split_once('-').unwrap_or((part, part));
+        numbers.extend(begin.parse::<u16>().ok()?..=end.parse().ok()?);
+    }
+    lean::sort(&mut numbers);
+    numbers.dedup();
+    Some(numbers).filter(|numbers| !numbers.is_empty())
+}
+
+/// Returns the slot of a key. If the key has a part in braces, as in `{user:7}:cart`, only that part counts.
+pub fn slot(key: &[u8]) -> u16 {
+    let braced = || {
+        let rest = &key[key.iter().position(|byte| *byte == b'{')? + 1..];
+        let end = rest.iter().position(|byte| *byte == b'}')?;
+        (end > 0).then(|| &rest[..end])
+    };
+    checksum(braced().unwrap_or(key)) % SLOTS
+}
+
+/// Returns the CRC16 of the kind XMODEM.
+fn checksum(bytes: &[u8]) -> u16 {
+    bytes.iter().fold(0, |sum, byte| sum << 8 ^ TABLE[usize::from(sum.to_be_bytes()[0] ^ byte)])
+}
+
+static TABLE: [u16; 256] = table();
+
+const fn table() -> [u16; 256] {
+    let (mut table, mut byte) = ([0; 256], 0_u16);
+    while byte < 256 {
+        let (mut value, mut bit) = (byte << 8, 0);
+        while bit < 8 {
+            let is_set = value & 0x8000 != 0;
+            value <<= 1;
+            if is_set {
+                value ^= 0x1021;
+            }
+            bit += 1;
+        }
+        table[byte as usize] = value;
+        byte += 1;
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slots_are_those_of_redis() {
+        assert_eq!(checksum(b"123456789"), 0x31C3);
+        for (key, expected) in [("foo", 12182), ("bar", 5061), ("", 0), ("{user1000}.following", 3443)] {
+            assert_eq!(slot(key.as_bytes()), expected, "{key}");
+        }
+        assert_eq!(slot(b"foo{}{bar}"), checksum(b"foo{}{bar}") % SLOTS);
+        assert_eq!(slot(b"foo{{bar}}zap"), slot(b"{bar"));
+        assert_eq!(slot(b"foo{bar}{zap}"), slot(b"bar"));
+        assert_eq!(slot(b"foo{bar"), checksum(b"foo{bar") % SLOTS);
+    }
+
+    #[test]
+    fn ranges_are_named_as_people_write_them() {
+        assert_eq!(numbers("0-3"), Some(vec![0, 1, 2, 3]));
+        assert_eq!(numbers("5, 0-1,1"), Some(vec![0, 1, 5]));
+        assert!(["", "3-1", "a", "1-", "-1"].iter().all(|text| numbers(text).is_none()));
+    }
+
+    #[test]
+    fn every_slot_belongs_to_one_range() {
+        for count in [1, 2, 3, 7, 64, 1000] {
+            let mut next = 0;
+            for range in (Range { number: 0, count }).all() {
+                assert_eq!(*range.slots().start(), next);
+                assert!(range.slots().all(|slot| range.of_slot(slot) == range));
+                next = range.slots().end() + 1;
+            }
+            assert_eq!(next, SLOTS);
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! The start from the data directory.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_site::Opened;
+use quipu_site::data_dir::{
+    self, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
+};
+use rustix::fs::{FlockOperation, flock};
+
+use crate::StartError;
+use crate::config::{Config, Former};
+use crate::storage::disk::Disk;
+use crate::storage::files::Directory;
+use crate::storage::wal::FileWal;
+
+/// The file that marks a directory which the release with format 4 has begun. The port of its server answers scrapers on other
+/// machines, so that an upgrade cuts none off.
+const OPEN_METRICS: &str = "open-metrics";
+
+/// The warning of a server that shows its metrics to other machines, as the first release did.
+const WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
+    a separate address";
+
+/// The recovered state.
+pub(crate) struct Recovered {
+    pub(crate) directory: Opened,
+    pub(crate) log: FileWal,
+    pub(crate) site: String,
+    /// The name of another site that has used the directory.
+    pub(crate) former: Option<String>,
+    /// The lock that keeps other servers out of the directory.
+    pub(crate) lock: File,
+    /// True if the port for clients goes on answering scrapers on other machines.
+    pub(crate) has_open_metrics: bool,
+    /// True if other sites may have changes of this one that the directory lacks.
+    pub(crate) is_behind: bool,
+    /// Messages about the recovery, for the operator.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Reads the data directory, or creates it.
+pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
+    let failed = |path: &Path| {
+        let path = path.to_path_buf();
+        move |error: io::Error| StartError::Data { path, error }
+    };
+    fs::create_dir_all(dir).map_err(failed(dir))?;
+    let lock = lock(dir)?;
+    let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
+    let files = Directory(dir.to_path_buf());
+    let (site, former) = site_name(config, &files)?;
+    let me = ReplicaId::new(NodeName::new(&site), incarnation);
+    let unreadable = |error| StartError::Directory { path: dir.to_path_buf(), error };
+    if has_lost_manifest(&files).map_err(failed(dir))? {
+        return Err(unreadable(OpenError::Missing("folder".to_owned())));
+    }
+    let Found { mut content, tail, lacks_snapshot, is_torn, mut notes } =
+        open(&files, me, incarnation).map_err(unreadable)?;
+    if lacks_snapshot && config.peers.is_empty() {
+        return Err(StartError::LacksSnapshot(dir.to_path_buf()));
+    }
+    if has_open_metrics && !config.is_local() {
+        notes.push(WARNING.to_owned());
+    }
+    if me.node.as_str() != site {
+        notes.push(format!("{site} is a long name: lists of sites show it as {}", me.node));
+    }
+    if is_torn {
+        // The writer removes the evidence.
+        let marked = data_dir::mark_behind(&files, true);
+        marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
+    }
+    let snapshot = tail.snapshot;
+    let mut writer = WalWriter::new(files.clone(), tail);
+    // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
+    // tries this again, and until then writes are refused.
+    let problem = match writer.write() {
+        Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
+        written => written.err(),
+    };
+    match identify(&writer, snapshot, content.store.directory(), config) {
+        Ok(numbers) => content.store.set_directories(numbers),
+        // Without a number the site adds to no stock.
+        Err(error) if is_full(&error) => content.store.set_directories(Vec::new()),
+        Err(error) => return Err(failed(dir)(error)),
+    }
+    let is_behind =
+        is_torn || content.store.directory() == 0 || data_dir::is_behind(&files).map_err(failed(dir))?;
+    let end = writer.end();
+    let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
+    let log = FileWal::new(files, end, disk);
+    Ok(Recovered { directory: content, log, site, former, lock, has_open_metrics, is_behind, notes })
+}
+
+/// Returns true if the list of files was deleted. Without it, a lost end of the log would not be noticed. A directory gets its number after
+/// the list.
+fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
+    Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
+}
+
+/// Returns the numbers of a directory that was just opened. Before that, writes its first list of files.
+fn identify(
+    writer: &WalWriter<Directory>,
+    snapshot: Option<u64>,
+    new: u64,
+    config: &Config,
+) -> io::Result<Vec<u64>> {
+    let files = writer.files();
+    if !data_dir::has_manifest(files)? {
+        Keeper::new(files.clone(), snapshot).note(writer.segments(), writer.synced())?;
+    }
+    data_dir::identify(files, new, config.has_moved)
+}
+
+/// Returns true if the release with format 4 has begun the directory. It writes a name, and no list of files.
+fn has_open_metrics(dir: &Path) -> bool {
+    let has = |name| dir.join(name).exists();
+    let is_earlier = has("site") && !has("folder") && !has("identity");
+    if is_earlier {
+        // If the disk is full, the next start may not know it. The site can be read meanwhile.
+        let _ = File::create(dir.join(OPEN_METRICS));
+    }
+    is_earlier || has(OPEN_METRICS)
+}
+
+/// True if an error can end when space is freed.
+fn is_full(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
+}
+
+/// Locks a directory, so that no other program uses it.
+pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
+    let path = dir.join("lock");
+    let lock = File::create(&path).map_err(|error| StartError::Data { path, error })?;
+    match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(lock),
+        Err(_) => Err(StartError::InUse(dir.to_path_buf())),
+    }
+}
+
+/// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of each file. With
+/// `alone`, the site goes on without the others of its cluster.
+///
+/// # Errors
+/// [`StartError`] if the damaged directory is in use, the new one is not empty, or a file cannot be read or written.
+pub fn repair(
+    damaged: &Path,
+    new: &Path,
+    site: Option<&str>,
+    alone: bool,
+    progress: impl FnMut(&str),
+) -> Result<Repaired, StartError> {
+    let failed = |path: &Path| {
+        let path = path.to_path_buf();
+        move |error: io::Error| StartError::Data { path, error }
+    };
+    fs::metadata(damaged.join("lock")).map_err(failed(damaged))?;
+    let _lock = lock(damaged)?;
+    fs::create_dir_all(new).map_err(failed(new))?;
+    if fs::read_dir(new).map_err(failed(new))?.next().is_some() {
+        return Err(failed(new)(io::Error::other("the directory is not empty")));
+    }
+    let (from, to) = (Directory(damaged.to_path_buf()), Directory(new.to_path_buf()));
+    let name = site.map(str::to_owned).or_else(|| read_name(&from).ok().flatten()).unwrap_or_default();
+    let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
+    let unreadable = |error| StartError::Directory { path: damaged.to_path_buf(), error };
+    data_dir::repair(&from, &to, site, me, progress).map_err(unreadable)
+}
+
+/// Saves the site's name in its directory.
+pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
+    let directory = Directory(dir.to_path_buf());
+    write_name(&directory, name).map_err(|error| StartError::Data { path: dir.join("site"), error })
+}
+
+/// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns the
+/// directory's previous name, if it is another one.
+fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<String>), StartError> {
+    let known = match (read_name(directory), &config.site) {
+        (Err(_), Some(_)) => None,
+        (known, _) => known.map_err(|error| StartError::Directory { path: directory.0.clone(), error })?,
+    };
+    let name = config.site.clone().or_else(|| known.clone());
+    let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));
+    let former = known.clone().filter(|known| *known != name);
+    // If the former site leaves, that must be durable before its name is gone.
+    if known.as_ref() != Some(&name) && !(former.is_some() && config.former == Former::Leaves) {
+        save_name(&directory.0, &name)?;
+    }
+    Ok((name, former))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directories_of_the_first_release_are_remembered() {
+        let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        assert!(!has_open_metrics(&dir));
+        for name in ["site", "folder"] {
+            fs::write(dir.join(name), "").unwrap();
+            assert!(has_open_metrics(&dir));
+        }
+        fs::remove_file(dir.join(OPEN_METRICS)).unwrap();
+        assert!(!has_open_metrics(&dir));
+        fs::remove_dir_all(&dir).unwrap();
+    }
+}
