@@ -15,8 +15,8 @@ use crate::types::{AnyChange, Kind};
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Change<'a> {
-    /// The sum of the author's steps is now `total`. It has grown by `by` since the author's previous step.
-    Step {
+    /// The sum of the author's increments is now `total`. It has grown by `by` since the author's previous increment.
+    Increment {
         #[serde(borrow)]
         at: Target<'a>,
         total: Number,
@@ -57,7 +57,7 @@ pub(crate) enum Change<'a> {
     Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's part of a sketch.
     Sketch { key: &'a Bytes, registers: &'a Bytes },
-    /// Replaces the steps of earlier incarnations of the author's site by their sum. `last` is one of these steps, and had seen
+    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
     /// all others.
     Fold {
         #[serde(borrow)]
@@ -91,15 +91,15 @@ pub(crate) enum Change<'a> {
     /// before `until`, this is a mark: the author writes to a key after its expiry.
     Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
     /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
-    /// expiries that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `steps` are the
-    /// removed steps of other incarnations.
+    /// expiries that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `increments` are the
+    /// removed increments of other incarnations.
     Free {
         key: &'a Bytes,
         from: u64,
         until: u64,
         marks: Vec<(ReplicaId, u64)>,
         #[serde(borrow)]
-        steps: Vec<FreedSteps<'a>>,
+        increments: Vec<FreedIncrements<'a>>,
         keeps: Vec<u64>,
     },
     /// Removes everything that the author had seen, except the [reserved](crate::RESERVED) key. Since format 5.
@@ -149,23 +149,23 @@ pub(crate) struct Target<'a> {
     pub(crate) field: Option<&'a Bytes>,
 }
 
-/// The sum of another incarnation's steps that the author of a change had seen.
+/// The sum of another incarnation's increments that the author of a change had seen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SeenSum<L = Incarnation> {
     pub(crate) incarnation: L,
     pub(crate) total: Number,
 }
 
-/// The steps of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
+/// The increments of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
 pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
 
 /// One of them, with the index of its incarnation in this store.
 pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 
-/// The string or a field, the last step of another incarnation's sum, and the sum.
-pub(crate) type FreedSteps<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
+/// The string or a field, the last increment of another incarnation's sum, and the sum.
+pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
 
-/// Returns the removed steps of known incarnations in the order of fields. Those of the string itself come first.
+/// Returns the removed increments of known incarnations in the order of fields. Those of the string itself come first.
 pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, incarnations: &Incarnations) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
         let incarnation = incarnations.find(sum.incarnation)?;
@@ -211,18 +211,18 @@ impl Change<'_> {
 
     /// Returns true if the change can add a value. Removals and expiries add none.
     pub(crate) fn writes(&self) -> bool {
-        use Change::{Add, Part, Patch, Sketch, Step, Write};
+        use Change::{Add, Increment, Part, Patch, Sketch, Write};
         match self {
             Part { change, .. } => change.adds(),
             Self::Bit { digit, .. } => *digit != Digit::Zero,
-            _ => matches!(self, Step { .. } | Write { .. } | Add { .. } | Sketch { .. } | Patch { .. }),
+            _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Sketch { .. } | Patch { .. }),
         }
     }
 
     /// Returns the field that changes.
     pub(crate) fn field(&self) -> Option<&[u8]> {
         match self {
-            Self::Step { at, .. }
+            Self::Increment { at, .. }
             | Self::Write { at, .. }
             | Self::Clear { at, .. }
             | Self::Fold { at, .. } => at.field.map(|field| &field[..]),
@@ -258,7 +258,7 @@ impl Change<'_> {
     /// The key that changes, or an empty one if all change.
     pub(crate) fn key(&self) -> &[u8] {
         match self {
-            Self::Step { at, .. }
+            Self::Increment { at, .. }
             | Self::Write { at, .. }
             | Self::Clear { at, .. }
             | Self::Fold { at, .. } => at.key,

@@ -1,4 +1,4 @@
-//! The content of a key: steps of a counter in a compact form, or an object.
+//! The content of a key: increments of a counter in a compact form, or an object.
 //!
 //! | content | bytes in the table | further bytes |
 //! |---|---|---|
@@ -8,7 +8,7 @@
 //! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::types::Block), a chunk or a table |
 //! | everything else | 5 | an [`Object`] |
 //!
-//! A writer is one incarnation of a site, or all of its ended incarnations whose steps are folded. A counter needs an object if it has a
+//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs an object if it has a
 //! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`Packed`].
 
 use std::any::Any;
@@ -20,7 +20,7 @@ use crate::expiries::NEVER;
 use crate::incarnations::{Incarnation, Incarnations};
 use crate::number::Number;
 use crate::object::{Image, MoreImage, Object, chunk_of};
-use crate::scalar::{Scalar, Shown, Steps, Text};
+use crate::scalar::{Increments, Scalar, Shown, Text};
 use crate::slab::Slab;
 use crate::tally::Packed;
 use crate::types::{AnySnapshot, COPIED, Fields, Kind, List, Members, Part, SortedSet, Typed};
@@ -99,7 +99,7 @@ impl Contents {
         })
     }
 
-    /// Returns the steps of a counter without an object.
+    /// Returns the increments of a counter without an object.
     #[inline]
     pub(crate) fn tallies_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [Packed]> {
         match short {
@@ -331,12 +331,12 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the sum to which an incarnation's next step adds.
-    pub(crate) fn own_steps(self, at: &Target<'_>, incarnation: Incarnation) -> Option<Steps> {
+    /// Returns the sum to which an incarnation's next increment adds.
+    pub(crate) fn own_increments(self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Object(object) => object.own_steps(at, incarnation),
-            Self::Hash(fields) => fields.steps_of(at.field?, incarnation),
-            _ => self.counter_at(at)?.steps_of(incarnation).cloned(),
+            Self::Object(object) => object.own_increments(at, incarnation),
+            Self::Hash(fields) => fields.increments_of(at.field?, incarnation),
+            _ => self.counter_at(at)?.increments_of(incarnation).cloned(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Counters some of whose steps have [ids](crate::types::Ids).
+//! Counters some of whose increments have [ids](crate::types::Ids).
 
 use std::borrow::Cow;
 
@@ -25,7 +25,7 @@ impl Object {
         shown.filter_map(|shown| self.without_excluded(shown).to_bytes()).collect()
     }
 
-    /// Subtracts the steps that do not count.
+    /// Subtracts the increments that do not count.
     fn without_excluded<'a>(&self, shown: Shown<'a>) -> Shown<'a> {
         if let Shown::Sum(sum) = &shown
             && let Some(ids) = self.ids()
@@ -36,7 +36,7 @@ impl Object {
         shown
     }
 
-    /// Forgets some ids whose steps are over.
+    /// Forgets some ids whose increments are over.
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         let strings: Vec<_> = self.strings().cloned().collect();
         let sum_of = |dot| (0..).zip(&strings).find_map(|(at, string)| Some((at, string.sum_with(dot)?)));

@@ -9,11 +9,11 @@
 
 use serde_bytes::Bytes;
 
-use crate::change::{FreedSteps, Target};
+use crate::change::{FreedIncrements, Target};
 use crate::expiries::NEVER;
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::object::Object;
-use crate::scalar::{Scalar, Steps};
+use crate::scalar::{Increments, Scalar};
 use crate::types::{AnyPart, Fields, Members, Parts};
 
 /// Hidden values of a key.
@@ -91,10 +91,10 @@ impl Object {
         true
     }
 
-    /// Returns the sum to which an incarnation's next step adds.
-    pub(crate) fn own_steps(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Steps> {
-        let steps = self.counter_at(at)?.steps_of(incarnation).cloned();
-        steps.filter(|steps| steps.last.number() > self.expiries.mark_of(incarnation))
+    /// Returns the sum to which an incarnation's next increment adds.
+    pub(crate) fn own_increments(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
+        let increments = self.counter_at(at)?.increments_of(incarnation).cloned();
+        increments.filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
     }
 
     /// Returns true if a change is part of the content for which `test` is true.
@@ -196,13 +196,13 @@ impl Object {
         &mut self,
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
-        steps: &[FreedSteps<'_>],
+        increments: &[FreedIncrements<'_>],
         (incarnations, seed): (&Incarnations, u64),
     ) {
         let expired = self.expired.take();
-        self.free_here(is_old, author, steps, (incarnations, seed));
+        self.free_here(is_old, author, increments, (incarnations, seed));
         self.expired = expired.map(|mut expired| {
-            expired.content.free_here(is_old, author, steps, (incarnations, seed));
+            expired.content.free_here(is_old, author, increments, (incarnations, seed));
             expired
         });
     }
@@ -211,7 +211,7 @@ impl Object {
         &mut self,
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
-        steps: &[FreedSteps<'_>],
+        increments: &[FreedIncrements<'_>],
         (incarnations, seed): (&Incarnations, u64),
     ) {
         let mut old = self.split_off(is_old, seed);
@@ -219,12 +219,12 @@ impl Object {
         old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
         old.parts.tidy();
         self.join(old, seed);
-        for (field, (incarnation, last), total) in steps {
+        for (field, (incarnation, last), total) in increments {
             let at = Target { key: Bytes::new(&[]), field: *field };
             if let Some(incarnation) =
                 incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
             {
-                self.with_scalar(&at, seed, |scalar| scalar.remove_steps(incarnation, *last, total));
+                self.with_scalar(&at, seed, |scalar| scalar.remove_increments(incarnation, *last, total));
             }
         }
     }

@@ -138,7 +138,7 @@ impl Expiries {
         marks.max().unwrap_or(0).max(incarnations.latest_time())
     }
 
-    /// Returns the number of the incarnation's latest mark, or 0. Its steps before this change belong to an earlier sum.
+    /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
         let marks = self.0.iter().filter(|mark| mark.is_mark() && mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Store;
 use crate::change::Change;
-use crate::steps::Steps;
+use crate::increments::IncrementReader;
 
 /// The newest format of frames and snapshots. The number is the first byte of each frame and of each snapshot's head.
 ///
@@ -34,7 +34,7 @@ pub(crate) const STREAMS: u8 = 5;
 /// The first format in which sites change single bits.
 pub(crate) const BITS: u8 = 5;
 
-/// The first format in which steps of counters have ids.
+/// The first format in which increments of counters have ids.
 pub(crate) const IDS: u8 = 5;
 
 /// The first format in which changes have times. They come from the headers of frames.
@@ -63,8 +63,8 @@ pub(crate) struct Header {
     pub(crate) incarnation: ReplicaId,
     pub(crate) first: u64,
     pub(crate) count: u64,
-    /// Number of changes at the end that are encoded as [`Steps`].
-    pub(crate) steps: u64,
+    /// Number of changes at the end that are encoded as [`IncrementReader`].
+    pub(crate) increments: u64,
     /// The author's clock in milliseconds since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The latest change that the author had seen of each other incarnation, if it is newer than in the author's previous
@@ -76,8 +76,8 @@ pub(crate) struct Header {
 pub(crate) struct Parsed<'a> {
     pub(crate) header: Header,
     pub(crate) changes: Vec<Change<'a>>,
-    /// Steps of counters, which follow the other changes.
-    pub(crate) steps: Steps<'a>,
+    /// Increments of counters, which follow the other changes.
+    pub(crate) increments: IncrementReader<'a>,
 }
 
 /// An error from decoding a frame or a part of a snapshot.
@@ -93,12 +93,12 @@ pub enum FrameError {
 }
 
 impl Frame {
-    pub(crate) fn new(header: &Header, changes: &[u8], steps: &[u8]) -> Self {
-        let room = Vec::with_capacity(HEADER + changes.len() + steps.len());
+    pub(crate) fn new(header: &Header, changes: &[u8], increments: &[u8]) -> Self {
+        let room = Vec::with_capacity(HEADER + changes.len() + increments.len());
         let mut bytes =
             postcard::to_extend(header, room).expect("a header has no part that cannot be encoded");
         bytes.extend_from_slice(changes);
-        bytes.extend_from_slice(steps);
+        bytes.extend_from_slice(increments);
         let last = header.first + header.count - 1;
         Self { incarnation: header.incarnation, first: header.first, last, bytes }
     }
@@ -137,7 +137,7 @@ impl Frame {
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let (mut keys, mut has_flush) = (Vec::new(), false);
     let Ok((header, mut rest)) = header(frame) else { return (keys, has_flush) };
-    for _ in header.steps..header.count {
+    for _ in header.increments..header.count {
         match postcard::take_from_bytes::<Change<'_>>(rest) {
             Ok((Change::Flush, after)) => (has_flush, rest) = (true, after),
             Ok((change, after)) => {
@@ -147,8 +147,8 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
             Err(_) => return (keys, has_flush),
         }
     }
-    let mut steps = Steps::new(rest);
-    keys.extend(std::iter::from_fn(|| steps.next().map(|step| step.key.to_vec())));
+    let mut increments = IncrementReader::new(rest);
+    keys.extend(std::iter::from_fn(|| increments.next().map(|increment| increment.key.to_vec())));
     (keys, has_flush)
 }
 
@@ -194,7 +194,7 @@ pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
     let sound = header.first > 0
         && header.first < 1 << 47
         && (1..=rest.len() as u64).contains(&header.count)
-        && header.steps <= header.count;
+        && header.increments <= header.count;
     if sound { Ok((header, rest)) } else { Err(FrameError::Malformed { at: bytes.len() - rest.len() }) }
 }
 
@@ -202,14 +202,14 @@ impl<'a> Parsed<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, FrameError> {
         let (header, mut rest) = header(bytes)?;
         let mut changes = Vec::new();
-        for _ in header.steps..header.count {
+        for _ in header.increments..header.count {
             let malformed = |_| FrameError::Malformed { at: bytes.len() - rest.len() };
             let (change, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
             changes.push(change);
             rest = after;
         }
-        if Steps::new(rest).are_valid(header.steps) {
-            Ok(Self { header, changes, steps: Steps::new(rest) })
+        if IncrementReader::new(rest).are_valid(header.increments) {
+            Ok(Self { header, changes, increments: IncrementReader::new(rest) })
         } else {
             Err(FrameError::Malformed { at: bytes.len() - rest.len() })
         }
@@ -221,11 +221,11 @@ impl Header {
         version: u8,
         incarnation: ReplicaId,
         first: u64,
-        (count, steps): (u64, u64),
+        (count, increments): (u64, u64),
         time: u64,
         seen: Vec<(ReplicaId, u64)>,
     ) -> Self {
-        Self { version, incarnation, first, count, steps, time, seen }
+        Self { version, incarnation, first, count, increments, time, seen }
     }
 }
 

@@ -38,7 +38,7 @@ impl Dot {
     pub(crate) const MIN: Self = Self(NonZeroU64::MIN);
     pub(crate) const MAX: Self = Self(NonZeroU64::MAX);
 
-    /// The number of a counter's steps until the frame is sealed and they get their real one.
+    /// The number of a counter's increments until the frame is sealed and they get their real one.
     pub(crate) const PENDING: u64 = NUMBER_MASK;
 
     pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
@@ -218,7 +218,7 @@ impl Incarnations {
         self.index.get(&id).copied()
     }
 
-    /// Returns the dot of a change, if it is known. A sum of unknown steps can only come from damaged bytes, and no removal
+    /// Returns the dot of a change, if it is known. A sum of unknown increments can only come from damaged bytes, and no removal
     /// could have seen it.
     pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
         let incarnation =

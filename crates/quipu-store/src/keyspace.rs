@@ -1,8 +1,8 @@
 //! All keys, and what changes do to them.
 
 mod ids;
+mod increments;
 mod moves;
-mod steps;
 mod uses;
 
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ pub(crate) struct Keyspace {
     /// The same for keys with newer values than those that the expiry hides, or with marks.
     mixed: BTreeSet<(u64, u32)>,
     counting: Counting,
-    /// The cells of the counters whose latest steps by this site are not in a frame yet, with the sum before these steps.
+    /// The cells of the counters whose latest increments by this site are not in a frame yet, with the sum before these increments.
     pending: Vec<(u32, i64)>,
     /// The same if a sum is no integer of 64 bits.
     fractions: Vec<(u32, Number)>,

@@ -2,7 +2,7 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! Every site accepts writes. Concurrent steps of a counter add up, sets and hashes keep the additions of both sides,
+//! Every site accepts writes. Concurrent increments of a counter add up, sets and hashes keep the additions of both sides,
 //! and two sites that know the same changes have the same content. The crate uses no sockets, files, threads or clocks.
 //! `quipu-site` replicates it between sites.
 //!
@@ -38,13 +38,13 @@
 //!
 //! # Restarts
 //!
-//! Every start of a site writes under a new id, and a counter holds one sum for each id that stepped it. The site replaces
+//! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it. The site replaces
 //! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its directory
-//! could have been copied, and steps that both snapshots had folded would count twice once the sites are linked. Each incarnation of
-//! such a site adds 17 bytes to the counters that it steps.
+//! could have been copied, and increments that both snapshots had folded would count twice once the sites are linked. Each incarnation of
+//! such a site adds 17 bytes to the counters that it increments.
 //!
 //! # Code map
-//! - `store.rs`: local changes become frames, and remote frames become changes. `frame.rs`, `change.rs`, `steps.rs`:
+//! - `store.rs`: local changes become frames, and remote frames become changes. `frame.rs`, `change.rs`, `increments.rs`:
 //!   their format.
 //! - `keyspace.rs`, `table.rs`, `table/cells.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
 //!   counters. `object.rs`: the content of any other key. `scalar.rs`, `value.rs`: strings and counters. `number.rs`: exact
@@ -61,7 +61,7 @@
 //!   `types/block.rs`, `scalar/packed.rs`: the compact form of small hashes and sets. It becomes a table when it grows.
 //!   `types/sequence.rs`, `types/chunk.rs`, `types/chunks.rs`: the elements of lists and streams, and their form in memory.
 //!   `types/position.rs`, `types/id.rs`: their places.
-//! - `types/ids.rs`, `counted.rs`: steps of counters that count once.
+//! - `types/ids.rs`, `counted.rs`: increments of counters that count once.
 //! - `snapshot.rs`: snapshots of the content, made in chunks. `keyspace/moves.rs`: keys that a snapshot must restart.
 //! - `lean.rs`, `types/either.rs`: sorts and iterators that compile to little code.
 //! - `script.rs`, `script/`: scripts in Lua.
@@ -78,6 +78,7 @@ mod expired;
 mod expiries;
 mod frame;
 mod incarnations;
+mod increments;
 mod index;
 mod keyspace;
 mod lazy_free;
@@ -92,7 +93,6 @@ mod scalar;
 mod script;
 mod slab;
 mod snapshot;
-mod steps;
 mod store;
 mod table;
 mod tally;

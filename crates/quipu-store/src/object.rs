@@ -207,7 +207,7 @@ impl Object {
     ) {
         let context = (incarnations, seed);
         match change {
-            Change::Step { at, .. }
+            Change::Increment { at, .. }
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
@@ -259,9 +259,10 @@ impl Object {
             Change::Part { change, .. } => {
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
                     let (key, mark) = (Target::key(&[]), self.expiries.mark_of(author.dot.incarnation()));
-                    let step =
-                        |scalar: &mut Scalar| scalar.step(author.dot, total.clone(), &(*by).into(), mark);
-                    self.change_scalar_dyn(&key, context, &step);
+                    let increment = |scalar: &mut Scalar| {
+                        scalar.increment(author.dot, total.clone(), &(*by).into(), mark)
+                    };
+                    self.change_scalar_dyn(&key, context, &increment);
                 }
                 let around = (incarnations, self.expiries.mark_of(author.dot.incarnation()));
                 let written = self.expiries.written(incarnations);
@@ -292,13 +293,13 @@ impl Object {
                     self.change_scalar_dyn(&Target::key(key), context, &|scalar| scalar.state(dot, value));
                 }
             }
-            Change::Free { from, until, marks, steps, .. } => {
+            Change::Free { from, until, marks, increments, .. } => {
                 let is_marked = |dot: Dot| {
                     let (incarnation, number) = (incarnations.id(dot.incarnation()), dot.number());
                     marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
                 };
                 let is_old = |dot: Dot| (*from..*until).contains(&incarnations.time(dot)) && !is_marked(dot);
-                self.free(&is_old, author, steps, context);
+                self.free(&is_old, author, increments, context);
             }
             _ => {}
         }
@@ -460,7 +461,7 @@ impl Object {
 }
 
 impl Scalar {
-    /// Applies a change of this string, counter or field. The author's steps up to the number `mark` belong to an earlier sum.
+    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
     pub(crate) fn apply(
         &mut self,
         change: &Change<'_>,
@@ -469,9 +470,9 @@ impl Scalar {
         mark: u64,
     ) {
         match change {
-            Change::Step { total, by, .. } => self.step(author.dot, total.clone(), by, mark),
+            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
             Change::Fold { last: (incarnation, number), total, seen, .. } => {
-                // A sum of unknown steps can only come from damaged bytes. No removal could have seen it.
+                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
                 let is_known =
                     |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
                 if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {

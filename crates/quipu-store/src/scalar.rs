@@ -1,7 +1,7 @@
-//! The content of a string key or a hash field: a written value, and steps of a counter on top of it.
+//! The content of a string key or a hash field: a written value, and increments of a counter on top of it.
 //!
-//! `SET` writes and `INCRBY` steps. A write replaces everything that its author had seen, including steps. Concurrent
-//! writes are kept until a later write has seen them, and readers see the latest by clock. The steps of all sites add
+//! `SET` writes and `INCRBY` increments. A write replaces everything that its author had seen, including increments. Concurrent
+//! writes are kept until a later write has seen them, and readers see the latest by clock. The increments of all sites add
 //! up, on top of the written value if that is a number:
 //!
 //! ```text
@@ -9,14 +9,14 @@
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Steps.* Each incarnation has one entry: the sum of all its steps since the entry began. A clearing command removes a
+//! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A clearing command removes a
 //! prefix of each entry, which is everything that its author had seen, and records the sum of the prefix. Of two
 //! concurrent prefixes the longer one counts, so nothing is subtracted twice. An entry that is removed entirely is
-//! dropped. If a concurrent step arrives later, its increment tells which part of the sum was removed.
+//! dropped. If a concurrent increment arrives later, its increment tells which part of the sum was removed.
 //!
 //! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of its earlier incarnations into
 //! one sum, once all members have them. A clearing command removes the sum if its author had seen the latest of these
-//! steps, because that one had seen all others. Otherwise the sum stays, even if the author had seen some of the steps.
+//! increments, because that one had seen all others. Otherwise the sum stays, even if the author had seen some of the increments.
 //! That can only happen to sites which were no members, or had lost data.
 //!
 //! *Patches.* `APPEND` and `SETRANGE` write a new value as well, but their frames have only the difference to the one that
@@ -44,49 +44,49 @@ use parts::sort;
 pub(crate) use score::{Rule, Written, score_in};
 pub(crate) use shown::Shown;
 
-/// Approximate size of a write without its value, or of one incarnation's steps, in a snapshot of the store, in bytes.
+/// Approximate size of a write without its value, or of one incarnation's increments, in a snapshot of the store, in bytes.
 const PART: usize = 32;
 
-/// A written value, or the steps of a counter, or both.
+/// A written value, or the increments of a counter, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scalar {
     write: Option<Write>,
     more: Option<Box<More>>,
 }
 
-/// The parts that few scalars have: steps, and writes concurrent with the first.
+/// The parts that few scalars have: increments, and writes concurrent with the first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct More {
     writes: Vec<Write>,
-    #[serde(deserialize_with = "steps")]
-    steps: SmallVec<[Steps; 1]>,
+    #[serde(deserialize_with = "increments")]
+    increments: SmallVec<[Increments; 1]>,
     folded: Vec<Folded>,
     /// Bits that `SETBIT` has changed. Snapshots contain them separately.
     #[serde(skip)]
     bits: Option<Box<Bits>>,
 }
 
-/// The steps of several ended incarnations of one site.
+/// The increments of several ended incarnations of one site.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Folded {
-    /// The latest of these steps.
+    /// The latest of these increments.
     last: Dot,
     total: Number,
 }
 
 /// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
-fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SmallVec<[Steps; 1]>, D::Error> {
-    Vec::deserialize(deserializer).map(|steps| steps.into_iter().collect())
+fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SmallVec<[Increments; 1]>, D::Error> {
+    Vec::deserialize(deserializer).map(|increments| increments.into_iter().collect())
 }
 
-/// The steps of one incarnation.
+/// The increments of one incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Steps {
-    /// Number of the first step of the entry.
+pub(crate) struct Increments {
+    /// Number of the first increment of the entry.
     pub(crate) first: u64,
-    /// The last step.
+    /// The last increment.
     pub(crate) last: Dot,
-    /// The sum of all steps of the entry.
+    /// The sum of all increments of the entry.
     pub(crate) total: Number,
     /// The removed prefix: the number up to which it reaches, and its sum.
     removed: (u64, Number),
@@ -95,13 +95,13 @@ pub(crate) struct Steps {
 /// The sums of a counter's writers.
 pub(crate) type Tallies = SmallVec<[Packed; 4]>;
 
-impl From<Tally> for Steps {
+impl From<Tally> for Increments {
     fn from(Tally { first, last, total }: Tally) -> Self {
         Self::new(first, last, Number::from(total))
     }
 }
 
-impl Steps {
+impl Increments {
     /// Returns the same as a tally, if the sum is an integer.
     fn tally(&self) -> Option<Tally> {
         Some(Tally { first: self.first, last: self.last, total: self.total.as_integer()? })
@@ -111,18 +111,18 @@ impl Steps {
         Self { first, last, total, removed: (0, Number::ZERO) }
     }
 
-    /// True if some step is not removed.
+    /// True if some increment is not removed.
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the incarnation's next step, with this sum and increment, does not add to the entry. A key that has expired
-    /// begins anew, and the older steps can still be there for other sites.
+    /// Returns true if the incarnation's next increment, with this sum and increment, does not add to the entry. A key that has expired
+    /// begins anew, and the older increments can still be there for other sites.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
     }
 
-    /// The sum of the steps that are not removed.
+    /// The sum of the increments that are not removed.
     pub(crate) fn remaining(&self) -> Number {
         self.total.minus(&self.removed.1)
     }
@@ -131,25 +131,27 @@ impl Steps {
 impl Scalar {
     /// Creates a scalar from the compact form of a counter.
     pub(crate) fn of_tallies(tallies: &[Packed]) -> Self {
-        let (folded, steps): (Tallies, Tallies) = tallies.iter().copied().partition(Packed::is_folded);
+        let (folded, increments): (Tallies, Tallies) = tallies.iter().copied().partition(Packed::is_folded);
         let folded = folded.iter().map(|sum| Folded { last: sum.last(), total: sum.total().into() });
-        let steps = steps.iter().map(|tally| tally.tally().into());
-        let more = More { steps: steps.collect(), folded: folded.collect(), ..More::default() };
+        let increments = increments.iter().map(|tally| tally.tally().into());
+        let more = More { increments: increments.collect(), folded: folded.collect(), ..More::default() };
         Self { write: None, more: Some(Box::new(more)) }
     }
 
     /// Returns the compact form of a counter. Returns `None` if there is anything else, such as a removed prefix.
     pub(crate) fn tallies(&self) -> Option<Tallies> {
-        let (None, Some(More { writes, steps, folded, bits: None })) = (&self.write, self.more.as_deref())
+        let (None, Some(More { writes, increments, folded, bits: None })) =
+            (&self.write, self.more.as_deref())
         else {
             return None;
         };
-        let is_twice = steps.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
-        if !writes.is_empty() || is_twice || steps.iter().any(|steps| steps.removed.0 > 0) {
+        let is_twice =
+            increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
+        if !writes.is_empty() || is_twice || increments.iter().any(|increments| increments.removed.0 > 0) {
             return None;
         }
         let folded = folded.iter().map(|sum| Packed::folded(sum.last, sum.total.as_integer()?));
-        let tallies = steps.iter().map(|steps| Packed::new(steps.tally()?)).chain(folded);
+        let tallies = increments.iter().map(|increments| Packed::new(increments.tally()?)).chain(folded);
         tallies.collect::<Option<Tallies>>().filter(|tallies| !tallies.is_empty())
     }
 
@@ -174,12 +176,12 @@ impl Scalar {
     /// Returns the approximate size of a snapshot, in bytes.
     pub(crate) fn size(&self) -> usize {
         let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
-        values + PART * (self.steps().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
+        values + PART * (self.increments().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
     }
 
-    /// Returns true if there are steps of a counter.
+    /// Returns true if there are increments of a counter.
     pub(crate) fn has_sums(&self) -> bool {
-        !self.steps().is_empty() || !self.folded().is_empty()
+        !self.increments().is_empty() || !self.folded().is_empty()
     }
 
     /// Replaces everything that the author had seen with a value.
@@ -263,12 +265,12 @@ impl Scalar {
         }
     }
 
-    /// Removes everything that the author had seen. `seen` lists the steps of other incarnations among it.
+    /// Removes everything that the author had seen. `seen` lists the increments of other incarnations among it.
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         self.write.take_if(|write| is_seen(author, write));
         let Some(more) = &mut self.more else { return };
         more.writes.retain(|write| !is_seen(author, write));
-        more.steps.retain(|steps| steps.last.incarnation() != author.dot.incarnation());
+        more.increments.retain(|increments| increments.last.incarnation() != author.dot.incarnation());
         more.folded.retain(|folded| !author.has_seen(folded.last));
         more.remove(author, seen);
         if self.write.is_none() {
@@ -283,7 +285,7 @@ impl Scalar {
         self.drop_replaced();
     }
 
-    /// Replaces steps of the author's site by their sum, unless they were removed meanwhile.
+    /// Replaces increments of the author's site by their sum, unless they were removed meanwhile.
     pub(crate) fn fold(
         &mut self,
         author: &Author<'_>,
@@ -294,8 +296,9 @@ impl Scalar {
         let more = self.more.get_or_insert_default();
         let (last, mut total) = new;
         let same = more.folded.iter().find(|folded| folded.last == last);
-        let mut steps = more.steps.iter().filter(|steps| steps.last.incarnation() == last.incarnation());
-        let is_alive = same.is_some() || steps.any(|steps| steps.removed.0 < last.number());
+        let mut increments =
+            more.increments.iter().filter(|increments| increments.last.incarnation() == last.incarnation());
+        let is_alive = same.is_some() || increments.any(|increments| increments.removed.0 < last.number());
         if let Some(same) = same {
             // Two snapshots of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
@@ -308,71 +311,81 @@ impl Scalar {
         self.tidy();
     }
 
-    /// Sets the sum and the last step of the author's entry, unless a later step is known. `by` is the increment since the
-    /// previous step. If the entry has no step after `mark`, the author begins a new one.
-    pub(crate) fn step(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
-        let steps = &mut self.more.get_or_insert_default().steps;
-        let latest = steps.iter_mut().rfind(|steps| steps.last.incarnation() == dot.incarnation());
+    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is the increment since the
+    /// previous increment. If the entry has no increment after `mark`, the author begins a new one.
+    pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
+        let increments = &mut self.more.get_or_insert_default().increments;
+        let latest =
+            increments.iter_mut().rfind(|increments| increments.last.incarnation() == dot.incarnation());
         match latest {
             Some(entry) if entry.last.number() > dot.number() => {}
             Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
                 (entry.last, entry.total) = (dot, total);
             }
             _ => {
-                let mut entry = Steps::new(dot.number(), dot, total);
+                let mut entry = Increments::new(dot.number(), dot, total);
                 if entry.total != *by {
-                    // All earlier steps were removed.
+                    // All earlier increments were removed.
                     entry.removed = (dot.number() - 1, entry.total.minus(by));
                 }
-                steps.push(entry);
-                sort(steps);
+                increments.push(entry);
+                sort(increments);
             }
         }
     }
 
-    /// Numbers the incarnation's pending steps, and returns the sum of its entry. Returns `None` if nothing is pending.
-    pub(crate) fn number_steps(&mut self, dot: Dot) -> Option<Number> {
-        let steps = &mut self.more.as_mut()?.steps;
+    /// Numbers the incarnation's pending increments, and returns the sum of its entry. Returns `None` if nothing is pending.
+    pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
+        let increments = &mut self.more.as_mut()?.increments;
         let pending = Dot::new(dot.incarnation(), Dot::PENDING);
-        let entry = steps.iter_mut().find(|steps| steps.last == pending)?;
+        let entry = increments.iter_mut().find(|increments| increments.last == pending)?;
         entry.last = dot;
         entry.first = entry.first.min(dot.number());
         Some(entry.total.clone())
     }
 
     /// Returns the latest entry of an incarnation.
-    pub(crate) fn steps_of(&self, incarnation: Incarnation) -> Option<&Steps> {
-        self.steps().iter().rfind(|steps| steps.last.incarnation() == incarnation)
+    pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
+        self.increments().iter().rfind(|increments| increments.last.incarnation() == incarnation)
     }
 
-    /// Returns the steps of other incarnations that a clearing command of `incarnation` removes, the latest first.
+    /// Returns the increments of other incarnations that a clearing command of `incarnation` removes, the latest first.
     pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
-        let others = self.steps().iter().rev().filter(move |steps| steps.last.incarnation() != incarnation);
-        others.map(|steps| SeenSum { incarnation: steps.last.incarnation(), total: steps.total.clone() })
+        let others = self
+            .increments()
+            .iter()
+            .rev()
+            .filter(move |increments| increments.last.incarnation() != incarnation);
+        others.map(|increments| SeenSum {
+            incarnation: increments.last.incarnation(),
+            total: increments.total.clone(),
+        })
     }
 
-    /// Returns the last step and the remaining sum of each entry and of each folded sum.
+    /// Returns the last increment and the remaining sum of each entry and of each folded sum.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
         let folded = self.folded().iter().map(|folded| (folded.last, folded.total.clone()));
-        self.steps().iter().map(|steps| (steps.last, steps.remaining())).chain(folded)
+        self.increments().iter().map(|increments| (increments.last, increments.remaining())).chain(folded)
     }
 
-    /// Returns the number of the first step of the sum that contains a step, if that is not removed.
+    /// Returns the number of the first increment of the sum that contains an increment, if that is not removed.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
-        let mut steps = self.steps().iter().filter(|steps| steps.last.incarnation() == dot.incarnation());
-        let has_it = |steps: &&Steps| {
-            (steps.first..=steps.last.number()).contains(&dot.number()) && steps.removed.0 < dot.number()
+        let mut increments =
+            self.increments().iter().filter(|increments| increments.last.incarnation() == dot.incarnation());
+        let has_it = |increments: &&Increments| {
+            (increments.first..=increments.last.number()).contains(&dot.number())
+                && increments.removed.0 < dot.number()
         };
-        steps.find(has_it).map(|steps| steps.first)
+        increments.find(has_it).map(|increments| increments.first)
     }
 
-    /// Returns true if some step is not folded.
-    pub(crate) fn has_steps(&self) -> bool {
-        !self.steps().is_empty()
+    /// Returns true if some increment is not folded.
+    pub(crate) fn has_increments(&self) -> bool {
+        !self.increments().is_empty()
     }
 
-    fn steps(&self) -> &[Steps] {
-        self.more.as_ref().map_or(&[], |more| &more.steps)
+    fn increments(&self) -> &[Increments] {
+        self.more.as_ref().map_or(&[], |more| &more.increments)
     }
 
     fn folded(&self) -> &[Folded] {
@@ -424,24 +437,29 @@ impl Scalar {
             .map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)))
             .collect();
         writes.sort_unstable();
-        let steps = self.steps().iter().filter(|steps| steps.last.number() != Dot::PENDING);
-        let mut steps: Vec<_> =
-            steps.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)).collect();
-        steps.sort_unstable_by_key(|(last, _, _)| *last);
+        let increments =
+            self.increments().iter().filter(|increments| increments.last.number() != Dot::PENDING);
+        let mut increments: Vec<_> =
+            increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)).collect();
+        increments.sort_unstable_by_key(|(last, _, _)| *last);
         let mut folded: Vec<_> =
             self.folded().iter().map(|folded| (name(folded.last), &folded.total)).collect();
         folded.sort_unstable();
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
-            return format!("{:?} {steps:?} {folded:?}", bits.on(self.latest(incarnations)));
+            return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(incarnations)));
         }
-        format!("{writes:?} {steps:?} {folded:?}")
+        format!("{writes:?} {increments:?} {folded:?}")
     }
 
     fn tidy(&mut self) {
         let Some(more) = &mut self.more else { return };
         more.bits.take_if(|bits| bits.is_empty());
-        if more.writes.is_empty() && more.steps.is_empty() && more.folded.is_empty() && more.bits.is_none() {
+        if more.writes.is_empty()
+            && more.increments.is_empty()
+            && more.folded.is_empty()
+            && more.bits.is_none()
+        {
             self.more = None;
         }
     }
@@ -462,16 +480,17 @@ fn is_seen_dot(author: &Author<'_>, dot: Dot) -> bool {
 }
 
 impl More {
-    /// Removes the steps that the author had seen, and drops what is removed entirely.
+    /// Removes the increments that the author had seen, and drops what is removed entirely.
     fn remove(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
         for sum in seen {
             self.remove_prefix(sum.incarnation, author.seen_of(sum.incarnation), &sum.total);
         }
-        self.steps.retain(|steps| steps.is_alive());
+        self.increments.retain(|increments| increments.is_alive());
     }
 
     fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
-        let entries = self.steps.iter_mut().filter(|steps| steps.last.incarnation() == incarnation);
+        let entries =
+            self.increments.iter_mut().filter(|increments| increments.last.incarnation() == incarnation);
         for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
             entry.removed = (until, total.clone());
         }

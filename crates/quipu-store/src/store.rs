@@ -33,11 +33,11 @@ use crate::content::Content;
 use crate::databases::Databases;
 use crate::frame::{Frame, FrameError, Header, OLDEST, Parsed, TIMED};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
+use crate::increments::{Batch, IncrementWriter};
 use crate::keyspace::Keyspace;
 use crate::lookups::Lookups;
 use crate::number::Number;
 use crate::script::Scripts;
-use crate::steps::{Batch, Run};
 use crate::times::interval;
 use crate::types::STREAM_NODE;
 use eviction::Eviction;
@@ -78,8 +78,8 @@ pub struct Store {
     /// The encoded changes of the frame that is not sealed yet.
     changes: Vec<u8>,
     count: u64,
-    /// The steps of the frame that is being sealed. Empty otherwise.
-    run: Run,
+    /// The increments of the frame that is being sealed. Empty otherwise.
+    run: IncrementWriter,
     sealed: VecDeque<Frame>,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
@@ -139,7 +139,7 @@ impl Store {
             format: OLDEST,
             changes: Vec::new(),
             count: 0,
-            run: Run::default(),
+            run: IncrementWriter::default(),
             sealed: VecDeque::new(),
             leftovers: Vec::new(),
             known_by_all: Vec::new(),
@@ -284,7 +284,7 @@ impl Store {
     /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a flush: the frame's
     /// own flush and the reserved key are left out.
     fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
-        let Parsed { header, changes, mut steps } = frame;
+        let Parsed { header, changes, mut increments } = frame;
         let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
         for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
             let is_done = is_again && change.key() == RESERVED
@@ -308,17 +308,25 @@ impl Store {
                 }
             }
         }
-        let mut number = header.first + (header.count - header.steps);
+        let mut number = header.first + (header.count - header.increments);
         let mut batch = Batch::default();
-        while batch.fill(&mut steps) {
-            self.keys.find_cells(batch.iter().map(|step| [step.key, &[]]));
-            for (index, step) in batch.iter().enumerate() {
-                self.before_change(step.key);
-                self.track_increment(step.key, || Number::from(step.total).minus(&step.before.into()));
+        while batch.fill(&mut increments) {
+            self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
+            for (index, increment) in batch.iter().enumerate() {
+                self.before_change(increment.key);
+                self.track_increment(increment.key, || {
+                    Number::from(increment.total).minus(&increment.before.into())
+                });
                 self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(incarnation, number), seen };
-                self.keys.apply_step(&step, &author, &self.incarnations, self.me, &mut self.leftovers);
-                self.note_change(step.key);
+                self.keys.apply_increment(
+                    &increment,
+                    &author,
+                    &self.incarnations,
+                    self.me,
+                    &mut self.leftovers,
+                );
+                self.note_change(increment.key);
                 number += 1;
             }
         }
@@ -330,16 +338,16 @@ impl Store {
             self.drop_leftovers(&key);
         }
         for (cell, before) in self.keys.take_fractions() {
-            self.number_steps(cell, &before);
+            self.number_increments(cell, &before);
         }
         let me = self.me;
-        self.keys.number_all_steps(me, self.incarnations.known(me), &mut self.run);
-        let steps = self.run.count();
-        self.count += steps;
+        self.keys.number_all_increments(me, self.incarnations.known(me), &mut self.run);
+        let increments = self.run.count();
+        self.count += increments;
         if self.count == 0 {
             return;
         }
-        self.incarnations.set_known(me, self.incarnations.known(me) + steps);
+        self.incarnations.set_known(me, self.incarnations.known(me) + increments);
         let first = self.incarnations.known(me) + 1 - self.count;
         let seen = self.incarnations.news_for(me);
         for (id, number) in &seen {
@@ -349,8 +357,14 @@ impl Store {
         if first == 1 {
             self.incarnations.begin(me);
         }
-        let header =
-            Header::new(self.format, self.incarnations.id(me), first, (self.count, steps), self.now, seen);
+        let header = Header::new(
+            self.format,
+            self.incarnations.id(me),
+            first,
+            (self.count, increments),
+            self.now,
+            seen,
+        );
         let frame = Frame::new(&header, &self.changes, self.run.bytes());
         if !self.recent.is_unused {
             self.recent.add(frame.clone());
@@ -362,12 +376,12 @@ impl Store {
         self.count = 0;
     }
 
-    /// Puts the pending steps of a counter into the current frame. `before` is the sum before these steps.
-    fn number_steps(&mut self, cell: u32, before: &Number) {
+    /// Puts the pending increments of a counter into the current frame. `before` is the sum before these increments.
+    fn number_increments(&mut self, cell: u32, before: &Number) {
         let number = self.incarnations.known(self.me) + 1;
-        if let Some((key, total)) = self.keys.number_steps(self.me, cell, number) {
+        if let Some((key, total)) = self.keys.number_increments(self.me, cell, number) {
             let by = total.minus(before);
-            self.append(&Change::Step { at: Target::key(&key), total, by });
+            self.append(&Change::Increment { at: Target::key(&key), total, by });
         }
     }
 
@@ -406,7 +420,7 @@ impl Store {
         self.before_change(change.key());
         self.track_change(change);
         for (cell, before) in self.keys.take_pending_at(self.me, change.key()) {
-            self.number_steps(cell, &before);
+            self.number_increments(cell, &before);
         }
         let dot = self.append(change);
         let author = Author { dot, seen: self.incarnations.all_known() };
@@ -437,18 +451,18 @@ impl Store {
     }
 
     /// Adds to a counter; the caller has checked that the sum fits.
-    pub(crate) fn step(&mut self, key: &[u8], by: &Number) {
+    pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
         self.track_increment(key, || by.clone());
-        self.keys.step(self.me, key, by, (&self.incarnations, self.format));
+        self.keys.increment(self.me, key, by, (&self.incarnations, self.format));
         note_watched(&mut self.watched, key);
     }
 
-    /// Does the same if only this site steps the counter. Returns the sum, or `None` if there is anything else or it overflows.
+    /// Does the same if only this site increments the counter. Returns the sum, or `None` if there is anything else or it overflows.
     #[inline]
-    pub(crate) fn quick_step(&mut self, key: &[u8], by: i64) -> Option<i64> {
+    pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
-        let sum = self.keys.quick_step(self.me, key, by)?;
+        let sum = self.keys.quick_increment(self.me, key, by)?;
         self.track_increment(key, || by.into());
         if !self.watched.is_empty() {
             note_watched(&mut self.watched, key);
@@ -457,26 +471,27 @@ impl Store {
     }
 
     /// Adds to a field of a hash.
-    pub(crate) fn step_field(&mut self, key: &[u8], field: &[u8], by: Number) {
+    pub(crate) fn increment_field(&mut self, key: &[u8], field: &[u8], by: Number) {
         self.fold(Target::field(key, field));
         let at = Target::field(key, field);
-        let steps = self.keys.content(key).and_then(|content| content.own_steps(&at, self.me));
-        let total = steps.map_or(Number::ZERO, |steps| steps.total).plus(&by).fitted(self.format);
-        self.change(&Change::Step { at, total, by });
+        let increments = self.keys.content(key).and_then(|content| content.own_increments(&at, self.me));
+        let total =
+            increments.map_or(Number::ZERO, |increments| increments.total).plus(&by).fitted(self.format);
+        self.change(&Change::Increment { at, total, by });
     }
 
     /// Writes a field of a hash.
     pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
-        let steps = self.steps_in(key, field);
-        let seen = borrowed(&steps);
+        let increments = self.increments_in(key, field);
+        let seen = borrowed(&increments);
         let (at, value) = (Target::field(key, field), Bytes::new(value));
         self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen });
     }
 
     /// Removes a field of a hash.
     pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
-        let steps = self.steps_in(key, field);
-        self.change(&Change::Clear { at: Target::field(key, field), seen: borrowed(&steps) });
+        let increments = self.increments_in(key, field);
+        self.change(&Change::Clear { at: Target::field(key, field), seen: borrowed(&increments) });
     }
 
     /// Returns the names of all keys with a value, expired ones included.

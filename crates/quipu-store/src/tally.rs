@@ -1,15 +1,15 @@
-//! The steps that one incarnation has made on a counter, in little memory.
+//! The increments that one incarnation has made on a counter, in little memory.
 
 use crate::incarnations::{Dot, Incarnation};
 
-/// The steps of one incarnation. None of them is removed.
+/// The increments of one incarnation. None of them is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tally {
-    /// Number of the first step.
+    /// Number of the first increment.
     pub(crate) first: u64,
-    /// The last step.
+    /// The last increment.
     pub(crate) last: Dot,
-    /// The sum of all steps.
+    /// The sum of all increments.
     pub(crate) total: i64,
 }
 
@@ -46,7 +46,7 @@ impl Packed {
         Some(Self { high, low, total: narrow_total(tally.total)?, first, last })
     }
 
-    /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their steps.
+    /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their increments.
     pub(crate) fn folded(last: Dot, total: i64) -> Option<Self> {
         let mut sum = Self::new(Tally { first: last.number(), last, total })?;
         sum.high |= 1 << 7;
@@ -58,7 +58,7 @@ impl Packed {
         self.incarnation() >= FOLDED
     }
 
-    /// Returns the incarnation. That of a folded sum is no incarnation below [`LIVES`], because no further step belongs to it.
+    /// Returns the incarnation. That of a folded sum is no incarnation below [`LIVES`], because no further increment belongs to it.
     #[inline]
     pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation::from_be_bytes([self.high.get() - 1, self.low])
@@ -74,7 +74,7 @@ impl Packed {
         Dot::new(self.incarnation() & !FOLDED, wide(self.last))
     }
 
-    /// Returns true if the latest steps are not in a frame yet.
+    /// Returns true if the latest increments are not in a frame yet.
     #[inline]
     pub(crate) fn is_pending(&self) -> bool {
         self.last == [u8::MAX; 5]
@@ -84,15 +84,15 @@ impl Packed {
         Tally { first: wide(self.first), last: self.last(), total: self.total() }
     }
 
-    /// Sets the sum and the number of the last step. Returns `None` and changes nothing if they do not fit.
+    /// Sets the sum and the number of the last increment. Returns `None` and changes nothing if they do not fit.
     #[inline]
     pub(crate) fn set(&mut self, number: u64, total: i64) -> Option<()> {
         (self.last, self.total) = (narrow(number)?, narrow_total(total)?);
         Some(())
     }
 
-    /// Numbers the pending steps. Returns `None` and changes nothing if the number does not fit.
-    pub(crate) fn number_steps(&mut self, number: u64) -> Option<()> {
+    /// Numbers the pending increments. Returns `None` and changes nothing if the number does not fit.
+    pub(crate) fn number_increments(&mut self, number: u64) -> Option<()> {
         self.last = narrow(number)?;
         if self.first == [u8::MAX; 5] {
             self.first = self.last;

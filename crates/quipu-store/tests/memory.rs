@@ -46,7 +46,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
     let counters = "HINCRBY KEY field--1 1";
     let set = "SADD KEY member-1 member-2 member-3 member-4";
     let scores = "ZADD KEY 1 member-1 20 member-2 300 member-3 4000 member-4";
-    let steps = "ZINCRBY KEY 1 member-1";
+    let increments = "ZINCRBY KEY 1 member-1";
     let list =
         "RPUSH KEY element-of-20-bytes1 element-of-20-bytes2 element-of-20-bytes3 element-of-20-bytes4";
     let element = "RPUSH KEY element-of-20-bytes1";
@@ -57,7 +57,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
         ("a set of 4 members", &[set], 150),
         ("a sorted set of 4 members", &[scores], 139),
         ("the same, written twice", &[scores, scores], 139),
-        ("a sorted set with a counter", &[steps], 100),
+        ("a sorted set with a counter", &[increments], 100),
         ("a list of 4 elements", &[list], 180),
         ("the same, pushed one by one", &[element; 4], 185),
     ] {

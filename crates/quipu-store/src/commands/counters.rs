@@ -1,4 +1,4 @@
-//! `INCR` and related commands. The steps of all sites add up.
+//! `INCR` and related commands. The increments of all sites add up.
 
 use super::{Arguments, Failure, integer, is};
 use crate::number::{Number, parse_integer};
@@ -7,11 +7,11 @@ use crate::types::Kind;
 use crate::{Output, Store};
 
 pub(super) fn incr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    step(store, arguments[0], 1, out)
+    increment(store, arguments[0], 1, out)
 }
 
 pub(super) fn decr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result<(), Failure> {
-    step(store, arguments[0], -1, out)
+    increment(store, arguments[0], -1, out)
 }
 
 pub(super) fn incrby(
@@ -19,7 +19,7 @@ pub(super) fn incrby(
     arguments: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
-    step(store, arguments[0], integer(arguments[1])?, out)
+    increment(store, arguments[0], integer(arguments[1])?, out)
 }
 
 pub(super) fn decrby(
@@ -28,23 +28,23 @@ pub(super) fn decrby(
     out: &mut dyn Output,
 ) -> Result<(), Failure> {
     let by = integer(arguments[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
-    step(store, arguments[0], by, out)
+    increment(store, arguments[0], by, out)
 }
 
-fn step(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result<(), Failure> {
-    if let Some(sum) = store.quick_step(key, by) {
+fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result<(), Failure> {
+    if let Some(sum) = store.quick_increment(key, by) {
         out.integer(sum);
         return Ok(());
     }
     store.refresh(key);
     let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
     let sum = whole_sum(shown.as_ref(), by, Failure::NOT_INTEGER)?;
-    store.step(key, &by.into());
+    store.increment(key, &by.into());
     out.integer(sum);
     Ok(())
 }
 
-/// Returns the result of an integer step. Steps of several sites can add up to more than 64 bits. A step that leads back is
+/// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
 /// then accepted.
 pub(super) fn whole_sum(shown: Option<&Shown<'_>>, by: i64, failure: Failure) -> Result<i64, Failure> {
     let before = match shown {
@@ -69,7 +69,7 @@ pub(super) fn incrbyfloat(
     store.refresh(key);
     let shown = store.get(key).map(|content| content.shown(&store.incarnations));
     let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;
-    store.step(key, &by);
+    store.increment(key, &by);
     out.bulk(sum.to_string().as_bytes());
     Ok(())
 }
@@ -81,7 +81,7 @@ pub(super) fn decimal(text: &[u8], infinite: Failure) -> Result<Number, Failure>
     Number::parse(text).ok_or(if is_infinite { infinite } else { Failure::NOT_FLOAT })
 }
 
-/// Returns the result of a decimal step.
+/// Returns the result of a decimal increment.
 pub(super) fn sum(
     store: &Store,
     shown: Option<&Shown<'_>>,

@@ -186,7 +186,7 @@ pub(super) fn hincrby(
     let shown = store.field(key, field)?;
     let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
     store.refresh(key);
-    store.step_field(key, field, Number::from(by));
+    store.increment_field(key, field, Number::from(by));
     out.integer(sum);
     Ok(())
 }
@@ -201,7 +201,7 @@ pub(super) fn hincrbyfloat(
     let shown = store.field(key, field)?;
     let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
     store.refresh(key);
-    store.step_field(key, field, by);
+    store.increment_field(key, field, by);
     out.bulk(sum.to_string().as_bytes());
     Ok(())
 }

@@ -25,7 +25,7 @@ pub(super) fn incrby(
     Ok(())
 }
 
-/// Returns the value of a counter after a step with an id, and the digest of the id unless it is known.
+/// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
 pub(super) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>), Failure> {
     if store.format() < IDS {
         return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which knows no ids"));

@@ -86,7 +86,7 @@ struct Options {
     greater: bool,
     less: bool,
     counts_changes: bool,
-    steps: bool,
+    increments: bool,
 }
 
 impl Options {
@@ -100,7 +100,7 @@ impl Options {
                 () if is(arg, "gt") => &mut options.greater,
                 () if is(arg, "lt") => &mut options.less,
                 () if is(arg, "ch") => &mut options.counts_changes,
-                () if is(arg, "incr") => &mut options.steps,
+                () if is(arg, "incr") => &mut options.increments,
                 () => return (options, at),
             };
             *option = true;
@@ -115,7 +115,7 @@ impl Options {
         if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
             return Err(Failure::new("ERR GT, LT, and/or NX options at the same time are not compatible"));
         }
-        if self.steps && pairs > 1 {
+        if self.increments && pairs > 1 {
             return Err(Failure::new("ERR INCR option supports a single increment-element pair"));
         }
         Ok(())
@@ -127,7 +127,7 @@ impl Options {
         if self.only_new {
             return Ok(None);
         }
-        let new = if self.steps { known + score } else { score };
+        let new = if self.increments { known + score } else { score };
         if new.is_nan() {
             return Err(NOT_A_NUMBER);
         }
@@ -156,8 +156,8 @@ pub(super) fn zadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     for [score, member] in pairs {
         scores.push((*member, float(score).ok_or(Failure::NOT_FLOAT)?));
     }
-    if options.steps {
-        return step(store, arguments[0], scores[0], &options, out);
+    if options.increments {
+        return increment(store, arguments[0], scores[0], &options, out);
     }
     let (added, changed) = add(store, arguments[0], &scores, &options)?;
     integer_of(if options.counts_changes { added + changed } else { added }, out);
@@ -191,11 +191,17 @@ fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options
 
 pub(super) fn zincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let by = float(arguments[1]).ok_or(Failure::NOT_FLOAT)?;
-    step(store, arguments[0], (arguments[2], by), &Options { steps: true, ..Options::default() }, out)
+    increment(
+        store,
+        arguments[0],
+        (arguments[2], by),
+        &Options { increments: true, ..Options::default() },
+        out,
+    )
 }
 
-/// Adds to a score. The steps of all sites add up, unless the result is infinite or a step has too many decimal places.
-fn step(
+/// Adds to a score. The increments of all sites add up, unless the result is infinite or an increment has too many decimal places.
+fn increment(
     store: &mut Store,
     key: &[u8],
     (member, by): (&[u8], f64),
@@ -212,7 +218,7 @@ fn step(
     if by != 0.0 || known.is_none() {
         store.refresh(key);
         match Number::of_float(by).filter(|_| new.is_finite()) {
-            Some(by) => store.step_score(key, member, by),
+            Some(by) => store.increment_score(key, member, by),
             None => store.write_scores(key, Rule::Set, &[(member, new)]),
         }
     }

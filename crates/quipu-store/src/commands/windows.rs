@@ -107,7 +107,7 @@ fn add(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Res
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
     let sum = sum.checked_add(by).ok_or(Failure::OVERFLOW)?;
     store.refresh(key);
-    store.step_field(key, begin.to_string().as_bytes(), Number::from(by));
+    store.increment_field(key, begin.to_string().as_bytes(), Number::from(by));
     // Another site can have removed the field meanwhile, so each bucket brings it again.
     if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
         store.write_field(key, LENGTH, options.seconds.to_string().as_bytes());

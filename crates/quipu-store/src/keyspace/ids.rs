@@ -34,7 +34,7 @@ impl Keyspace {
         !self.counting.cells.is_empty()
     }
 
-    /// Forgets some ids for whose steps `is_over` is true. Ids are examined several times within their `time`.
+    /// Forgets some ids for whose increments `is_over` is true. Ids are examined several times within their `time`.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> =
             self.counting.cells.range(self.counting.next..).take(EXAMINED).copied().collect();

@@ -1,6 +1,6 @@
 //! Merging the strings and counters of two snapshots.
 
-use super::{Folded, More, Scalar, Steps, is_replaced, sort};
+use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::incarnations::{Known, Sides};
 
 impl Scalar {
@@ -15,13 +15,13 @@ impl Scalar {
                 .clone()
         });
         let mut all = More { writes: writes.collect(), ..More::default() };
-        for steps in self.steps().iter().filter(|steps| !is_behind(steps, sides)) {
-            all.steps.extend(steps.merged(other, &sides.theirs));
+        for increments in self.increments().iter().filter(|increments| !is_behind(increments, sides)) {
+            all.increments.extend(increments.merged(other, &sides.theirs));
         }
-        for steps in other.steps().iter().filter(|steps| is_behind(steps, sides)) {
-            all.steps.extend(steps.merged(self, &sides.ours));
+        for increments in other.increments().iter().filter(|increments| is_behind(increments, sides)) {
+            all.increments.extend(increments.merged(self, &sides.ours));
         }
-        sort(&mut all.steps);
+        sort(&mut all.increments);
         all.folded.extend(self.folded().iter().filter(|sum| sum.survives(other, &sides.theirs)).cloned());
         let is_new = |sum: &&Folded| self.folded().iter().all(|known| known.last != sum.last);
         all.folded.extend(
@@ -37,13 +37,13 @@ impl Scalar {
     }
 }
 
-/// Returns true if the other store knows more changes of the incarnation that made these steps, and so has the newer sums.
-fn is_behind(steps: &Steps, sides: &Sides) -> bool {
-    sides.ours.of(steps.last.incarnation()) < sides.theirs.of(steps.last.incarnation())
+/// Returns true if the other store knows more changes of the incarnation that made these increments, and so has the newer sums.
+fn is_behind(increments: &Increments, sides: &Sides) -> bool {
+    sides.ours.of(increments.last.incarnation()) < sides.theirs.of(increments.last.incarnation())
 }
 
-impl Steps {
-    /// Returns what remains of a sum after the removals of a store that knows at most as many of its steps.
+impl Increments {
+    /// Returns what remains of a sum after the removals of a store that knows at most as many of its increments.
     ///
     /// That store keeps no trace of a sum that it has removed entirely. If the sum has grown meanwhile, all of it therefore stays.
     fn merged(&self, other: &Scalar, known: &Known) -> Option<Self> {
@@ -52,7 +52,7 @@ impl Steps {
                 && same.first <= self.last.number()
                 && self.first <= same.last.number()
         };
-        let Some(same) = other.steps().iter().find(overlaps) else {
+        let Some(same) = other.increments().iter().find(overlaps) else {
             return (!known.has(self.last)).then(|| self.clone());
         };
         let removed = if same.removed.0 > self.removed.0 { &same.removed } else { &self.removed };
@@ -61,10 +61,13 @@ impl Steps {
 }
 
 impl Folded {
-    /// Returns true unless the other store has removed the latest step of this sum, or folded it again.
+    /// Returns true unless the other store has removed the latest increment of this sum, or folded it again.
     fn survives(&self, other: &Scalar, known: &Known) -> bool {
         !known.has(self.last)
             || other.folded().iter().any(|same| same.last == self.last)
-            || other.steps().iter().any(|steps| steps.last == self.last && steps.is_alive())
+            || other
+                .increments()
+                .iter()
+                .any(|increments| increments.last == self.last && increments.is_alive())
     }
 }

@@ -10,11 +10,11 @@
 //! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied without decoding
 //! the field.
 
-use super::{Folded, More, Scalar, Shown, Steps};
+use super::{Folded, Increments, More, Scalar, Shown};
 use crate::change::Change;
 use crate::incarnations::{Author, Dot, Incarnation};
+use crate::increments::{folded, unfolded, write};
 use crate::number::Number;
-use crate::steps::{folded, unfolded, write};
 use crate::types::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
 use crate::value::{Value, Write};
 
@@ -25,8 +25,8 @@ const WHOLE: u64 = 4;
 
 impl Packed for Scalar {
     fn origin(&self) -> Origin {
-        let steps = self.steps().iter().map(|steps| steps.last);
-        let sums = steps.chain(self.folded().iter().map(|sum| sum.last));
+        let increments = self.increments().iter().map(|increments| increments.last);
+        let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
         let dot = self.write.iter().map(|write| write.dot).chain(sums).next();
         Origin { dot: dot.unwrap_or(Dot::MIN), time: self.write.as_ref().map_or(0, |write| write.at) }
     }
@@ -44,10 +44,10 @@ impl Packed for Scalar {
             (None, written) => pack_value(written?, true, origin, bytes).into(),
             (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
             (Some(more), written) => {
-                write(bytes, (more.steps.len() + more.folded.len()) as u64);
-                more.steps.iter().for_each(|steps| steps.pack(false, origin, bytes));
+                write(bytes, (more.increments.len() + more.folded.len()) as u64);
+                more.increments.iter().for_each(|increments| increments.pack(false, origin, bytes));
                 for Folded { last, total } in &more.folded {
-                    Steps::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
+                    Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
                 }
                 Some(2 + written.map_or(0, |written| pack_value(written, false, origin, bytes)))
             }
@@ -58,9 +58,9 @@ impl Packed for Scalar {
         let more = (form > 1).then(|| {
             let mut more = Box::<More>::default();
             for _ in 0..take(&mut bytes) {
-                match Steps::unpack(origin, &mut bytes) {
-                    (false, steps) => more.steps.push(steps),
-                    (true, Steps { last, total, .. }) => more.folded.push(Folded { last, total }),
+                match Increments::unpack(origin, &mut bytes) {
+                    (false, increments) => more.increments.push(increments),
+                    (true, Increments { last, total, .. }) => more.folded.push(Folded { last, total }),
                 }
             }
             more
@@ -99,7 +99,7 @@ fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
     (origin.take(bytes), origin.time.wrapping_add_signed(unfolded(take(bytes))))
 }
 
-impl Steps {
+impl Increments {
     fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
         let (whole, is_removed) = (self.total.as_integer(), self.removed.0 > 0);
         let flags = [(is_folded, FOLDED), (is_removed, REMOVED), (whole.is_some(), WHOLE)];
@@ -120,8 +120,8 @@ impl Steps {
     fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (bool, Self) {
         let last = origin.take(bytes);
         let (first, total, removed) = take_sum(bytes);
-        let steps = Self { removed, ..Self::new(last.number().wrapping_sub(first >> 3), last, total) };
-        (first & FOLDED > 0, steps)
+        let increments = Self { removed, ..Self::new(last.number().wrapping_sub(first >> 3), last, total) };
+        (first & FOLDED > 0, increments)
     }
 }
 
@@ -147,7 +147,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Returns the written value, and the sum of all steps.
+    /// Returns the written value, and the sum of all increments.
     #[inline]
     pub(super) fn parts(&self) -> (Option<&'a [u8]>, Option<Number>) {
         let mut bytes = self.value;
@@ -177,13 +177,13 @@ impl Block<Scalar> {
     }
 
     /// Returns the sum of an incarnation in a field.
-    pub(crate) fn steps_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Steps> {
+    pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
         let origin = self.origin();
-        let sums = (0..take(&mut entry.value)).map(|_| Steps::unpack(&origin, &mut entry.value));
-        sums.filter(|(is_folded, steps)| !is_folded && steps.last.incarnation() == incarnation)
+        let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
+        sums.filter(|(is_folded, increments)| !is_folded && increments.last.incarnation() == incarnation)
             .last()
-            .map(|(_, steps)| steps)
+            .map(|(_, increments)| increments)
     }
 
     /// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.
@@ -192,7 +192,7 @@ impl Block<Scalar> {
             Change::Write { time, value, .. } if value.len() < BYTES => {
                 self.write(field, *time, value, author)
             }
-            Change::Step { total, by, .. } => self.step(field, total, by, author.dot).is_some(),
+            Change::Increment { total, by, .. } => self.increment(field, total, by, author.dot).is_some(),
             _ => false,
         }
     }
@@ -223,20 +223,20 @@ impl Block<Scalar> {
     }
 
     /// Sets the only sum of a field, if it has the same length afterwards.
-    pub(crate) fn step(&mut self, field: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
+    pub(crate) fn increment(&mut self, field: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
         let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
         let (origin, end) = (self.origin(), entry.place.end);
         let count = take(&mut entry.value);
         let from = end - entry.value.len();
-        let (is_folded, mut steps) = Steps::unpack(&origin, &mut entry.value);
+        let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
         let until = end - entry.value.len();
-        let is_next = steps.last.incarnation() == dot.incarnation() && steps.last < dot;
-        if count > 1 || is_folded || !is_next || steps.is_closed(total, by, 0) {
+        let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
+        if count > 1 || is_folded || !is_next || increments.is_closed(total, by, 0) {
             return None;
         }
-        (steps.last, steps.total) = (dot, total.clone());
+        (increments.last, increments.total) = (dot, total.clone());
         let mut bytes = Vec::with_capacity(32);
-        steps.pack(false, &origin, &mut bytes);
+        increments.pack(false, &origin, &mut bytes);
         self.overwrite(from..until, &bytes).then_some(())
     }
 

@@ -1,4 +1,4 @@
-//! The content of a member of a sorted set: written scores, and steps on top of them.
+//! The content of a member of a sorted set: written scores, and increments on top of them.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -77,7 +77,7 @@ impl Scalar {
         Some((write.dot, write.at, Written::from_bytes(write.value.bytes())))
     }
 
-    /// Returns the score that readers see: that of the writes, plus the sum of all steps.
+    /// Returns the score that readers see: that of the writes, plus the sum of all increments.
     pub(crate) fn score(&self) -> Option<f64> {
         if !self.is_alive() {
             return None;
@@ -94,12 +94,12 @@ impl Scalar {
             };
             Written { rule, score }
         });
-        let has_steps = self.parts().next().is_some();
-        let steps = || self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part)).to_float();
+        let has_increments = self.parts().next().is_some();
+        let increments = || self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part)).to_float();
         match written {
-            Some(written) if has_steps => Some(written.score + steps()),
+            Some(written) if has_increments => Some(written.score + increments()),
             Some(written) => Some(written.score),
-            None => Some(steps()),
+            None => Some(increments()),
         }
     }
 }
@@ -108,15 +108,15 @@ impl Scalar {
 #[inline]
 pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
     if form > 1 {
-        return stepped_score_in(form, value);
+        return incremented_score_in(form, value);
     }
     (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut value));
     Written::from_bytes(value).score
 }
 
-/// Does the same for a member with steps.
-fn stepped_score_in(form: u8, value: &[u8]) -> f64 {
-    let (written, steps) = Entry { name: &[], form, value, place: 0..0 }.parts();
+/// Does the same for a member with increments.
+fn incremented_score_in(form: u8, value: &[u8]) -> f64 {
+    let (written, increments) = Entry { name: &[], form, value, place: 0..0 }.parts();
     let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
-    steps.map_or(written, |steps| written + steps.to_float())
+    increments.map_or(written, |increments| written + increments.to_float())
 }

@@ -19,7 +19,7 @@ pub(crate) enum Shown<'a> {
 }
 
 impl Scalar {
-    /// Returns the value that readers see: the latest write, plus all remaining steps if the written value is a number.
+    /// Returns the value that readers see: the latest write, plus all remaining increments if the written value is a number.
     #[inline]
     pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
         match self.only_write() {
@@ -67,7 +67,7 @@ impl<'a> Shown<'a> {
         }
     }
 
-    /// Returns the number that a step adds to, which is 0 if there is no value.
+    /// Returns the number that an increment adds to, which is 0 if there is no value.
     pub(crate) fn to_number(&self) -> Option<Number> {
         match self {
             Self::Nothing => Some(Number::ZERO),

@@ -10,7 +10,7 @@ use serde_bytes::Bytes;
 
 use super::stock::is_stock;
 use super::{Store, borrowed};
-use crate::change::{Change, FreedSteps, Target};
+use crate::change::{Change, FreedIncrements, Target};
 use crate::content::Content;
 use crate::expiries::{Expiry, NEVER};
 use crate::frame::TIMED;
@@ -29,8 +29,8 @@ const TIMEOUT: u64 = 2_000;
 /// while does not know the expiries of many keys yet.
 const IN_VAIN: usize = 10;
 
-/// [`FreedSteps`], owned while the store changes.
-pub(super) type OwnedSteps = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
+/// [`FreedIncrements`], owned while the store changes.
+pub(super) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
 
 /// The keys that were examined for values to remove.
 #[derive(Default)]
@@ -94,15 +94,16 @@ impl Store {
     pub(crate) fn clear(&mut self, key: &[u8]) {
         let passed = self.passed(key);
         if passed == 0 {
-            let steps = self.steps_under(key);
-            return self.change(&Change::Clear { at: Target::key(key), seen: borrowed(&steps) });
+            let increments = self.increments_under(key);
+            return self.change(&Change::Clear { at: Target::key(key), seen: borrowed(&increments) });
         }
         self.free_scores(key);
         // An expiry that has passed goes on hiding older values.
         let Some(object) = self.object(key) else { return };
-        let (keeps, steps) = (object.kept(passed, &self.incarnations), self.steps_with(object, |_| true));
-        let (key, marks, steps) = (Bytes::new(key), Vec::new(), freed(&steps));
-        self.change(&Change::Free { key, from: 0, until: NEVER, marks, steps, keeps });
+        let (keeps, increments) =
+            (object.kept(passed, &self.incarnations), self.increments_with(object, |_| true));
+        let (key, marks, increments) = (Bytes::new(key), Vec::new(), freed(&increments));
+        self.change(&Change::Free { key, from: 0, until: NEVER, marks, increments, keeps });
     }
 
     /// Sets the time from which a key is hidden.
@@ -178,30 +179,30 @@ impl Store {
         let until = object.passed(until);
         let marks = object.expiries.marks_after(until);
         let marks = marks.map(|mark| (self.incarnations.id(mark.incarnation()), mark.number())).collect();
-        let (steps, scores) = {
+        let (increments, scores) = {
             let written = object.expiries.written(&self.incarnations);
             let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
-            (self.steps_with(object, is_old), self.steps_in_scores(Content::Object(object), is_old))
+            (self.increments_with(object, is_old), self.increments_in_scores(Content::Object(object), is_old))
         };
-        self.free_steps(key, &scores);
-        let (key, steps) = (Bytes::new(key), freed(&steps));
-        self.change(&Change::Free { key, from: since, until, marks, steps, keeps });
+        self.free_increments(key, &scores);
+        let (key, increments) = (Bytes::new(key), freed(&increments));
+        self.change(&Change::Free { key, from: since, until, marks, increments, keeps });
     }
 
-    /// Returns the steps of other incarnations in the string and all fields, if `test` is true for the last one.
-    fn steps_with(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedSteps {
-        let mut steps = Vec::new();
+    /// Returns the increments of other incarnations in the string and all fields, if `test` is true for the last one.
+    fn increments_with(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
+        let mut increments = Vec::new();
         for part in std::iter::once(object).chain(object.expired.iter().map(|expired| &expired.content)) {
             let fields = part.part::<Fields>().into_iter().flat_map(Fields::counters);
             let scalars = fields.map(|(name, scalar)| (Some(name), scalar));
             for (field, scalar) in std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(scalars) {
-                for (last, total) in scalar.steps_with(self.me, &test) {
+                for (last, total) in scalar.increments_with(self.me, &test) {
                     let last = (self.incarnations.id(last.incarnation()), last.number());
-                    steps.push((field.map(<[u8]>::to_vec), last, total));
+                    increments.push((field.map(<[u8]>::to_vec), last, total));
                 }
             }
         }
-        steps
+        increments
     }
 
     /// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
@@ -228,8 +229,8 @@ impl Store {
     }
 }
 
-fn freed(steps: &OwnedSteps) -> Vec<FreedSteps<'_>> {
-    steps
+fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
+    increments
         .iter()
         .map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))
         .collect()

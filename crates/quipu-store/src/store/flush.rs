@@ -150,7 +150,7 @@ impl Store {
         let is_possible = self.may_flush && self.format >= Change::Flush.format();
         if is_possible {
             let passed = self.passed_expiries();
-            // Pending steps disappear with their counters, and need no number.
+            // Pending increments disappear with their counters, and need no number.
             self.append(&Change::Flush);
             self.remove_all();
             self.recent.remove(self.incarnations.all_known(), &self.incarnations);

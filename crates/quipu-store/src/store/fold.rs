@@ -1,4 +1,4 @@
-//! Folds the steps of a site's earlier incarnations, so that restarts do not make counters grow.
+//! Folds the increments of a site's earlier incarnations, so that restarts do not make counters grow.
 
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde_bytes::Bytes;
@@ -20,13 +20,13 @@ struct Folded {
 }
 
 impl Store {
-    /// Lets this site fold steps of its earlier incarnations, so that restarts do not make counters grow. Every member must have
+    /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters grow. Every member must have
     /// all changes of `known_by_all`, and this store must have had everything that the members had by then.
     pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
         self.known_by_all = self.incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
     }
 
-    /// Prepares for a step of a counter: folds the steps of earlier incarnations, if there are several parts.
+    /// Prepares for an increment of a counter: folds the increments of earlier incarnations, if there are several parts.
     pub(super) fn fold(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
@@ -34,7 +34,7 @@ impl Store {
             // What has expired is not worth it.
             Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,
-            // The sum would hide which steps it contains.
+            // The sum would hide which increments it contains.
             Some(Content::Object(object)) if object.ids().is_some_and(Ids::excludes) => return,
             Some(Content::Hash(fields)) if at.field.is_some_and(|field| !fields.has_several_sums(field)) => {
                 return;
@@ -85,11 +85,13 @@ impl Store {
         let latest = parts.iter().map(|(last, _)| *last).filter(|last| is_latest(*last));
         let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
         let total = parts.iter().fold(Number::ZERO, |sum, (_, part)| sum.plus(part)).fitted(self.format);
-        let steps = parts
-            .iter()
-            .filter_map(|(last, _)| scalar.steps_of(last.incarnation()).filter(|steps| steps.last == *last));
-        let sums =
-            steps.map(|steps| SeenSum { incarnation: steps.last.incarnation(), total: steps.total.clone() });
+        let increments = parts.iter().filter_map(|(last, _)| {
+            scalar.increments_of(last.incarnation()).filter(|increments| increments.last == *last)
+        });
+        let sums = increments.map(|increments| SeenSum {
+            incarnation: increments.last.incarnation(),
+            total: increments.total.clone(),
+        });
         let seen = sums.map(|sum| self.named(sum)).collect();
         Some(Folded { last: (self.incarnations.id(last.incarnation()), last.number()), total, seen })
     }

@@ -1,4 +1,4 @@
-//! Steps that count once.
+//! Increments that count once.
 
 use quipu_crdt::{NodeName, VersionVector};
 use serde_bytes::Bytes;
@@ -29,8 +29,9 @@ impl Store {
     pub(crate) fn count_once(&mut self, key: &[u8], id: Digest, by: i64) {
         let at = Target::key(key);
         self.fold(at);
-        let own = self.keys.content(key).and_then(|content| content.own_steps(&at, self.me));
-        let total = own.map_or(Number::ZERO, |steps| steps.total).plus(&by.into()).fitted(self.format);
+        let own = self.keys.content(key).and_then(|content| content.own_increments(&at, self.me));
+        let total =
+            own.map_or(Number::ZERO, |increments| increments.total).plus(&by.into()).fitted(self.format);
         let change = AnyChange::Ids(IdChange { id, total, by });
         self.change(&Change::Part { key: Bytes::new(key), change });
     }

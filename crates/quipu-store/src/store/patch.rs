@@ -52,9 +52,9 @@ impl Store {
 
     fn patch(&mut self, key: &[u8], from: usize, bytes: &[u8]) {
         let Some(base) = self.base_of(key) else { return };
-        let steps = self.steps_under(key);
+        let increments = self.increments_under(key);
         let (key, from, bytes) = (Bytes::new(key), from as u64, Bytes::new(bytes));
-        self.change(&Change::Patch { key, base, time: self.now, from, bytes, seen: borrowed(&steps) });
+        self.change(&Change::Patch { key, base, time: self.now, from, bytes, seen: borrowed(&increments) });
     }
 
     /// Returns the value that readers of a string see. Returns `None` for a counter.

@@ -171,7 +171,7 @@ impl Store {
         let (key, is_source) = (change.key(), self.replay.is_running);
         let is_noted = self.replay.notes.contains_key(key);
         match (change, change.field()) {
-            (Change::Step { by, .. }, field) => self.note_increment(key, field, by),
+            (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
                 self.replay.forget_increment(key, field);
             }

@@ -1,13 +1,13 @@
 //! Writing sorted sets.
 //!
-//! A change that replaces or removes members does not list the steps of other incarnations in them. A change before it removes these
-//! steps, if there are any.
+//! A change that replaces or removes members does not list the increments of other incarnations in them. A change before it removes these
+//! increments, if there are any.
 
 use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
-use super::expiry::OwnedSteps;
+use super::expiry::OwnedIncrements;
 use super::{Store, note_watched};
 use crate::change::Change;
 use crate::content::Content;
@@ -41,64 +41,69 @@ impl Store {
     }
 
     /// Adds to a score.
-    pub(crate) fn step_score(&mut self, key: &[u8], member: &[u8], by: Number) {
+    pub(crate) fn increment_score(&mut self, key: &[u8], member: &[u8], by: Number) {
         self.fold_score(key, member);
         let content = self.keys.content(key);
         let total = content.and_then(|content| {
-            let steps = content.part::<SortedSet>()?.steps_of(member, self.me)?;
+            let increments = content.part::<SortedSet>()?.increments_of(member, self.me)?;
             let mark = content.object().map_or(0, |object| object.expiries.mark_of(self.me));
-            (steps.last.number() > mark).then(|| steps.total.plus(&by))
+            (increments.last.number() > mark).then(|| increments.total.plus(&by))
         });
         let total = total.unwrap_or_else(|| by.clone());
-        self.change(&part(key, ScoreChange::Step { member: Bytes::new(member), total, by }));
+        self.change(&part(key, ScoreChange::Increment { member: Bytes::new(member), total, by }));
     }
 
-    /// Removes the steps of other incarnations in some members.
+    /// Removes the increments of other incarnations in some members.
     fn free_members<'a>(&mut self, key: &[u8], members: impl Iterator<Item = &'a [u8]>) {
         let Some(content) = self.keys.content(key) else { return };
-        let named = members.flat_map(|member| sets(content).filter_map(move |set| set.stepped_at(member)));
-        let steps = self.steps_of_scores(named, |_| true);
-        self.free_steps(key, &steps);
+        let named =
+            members.flat_map(|member| sets(content).filter_map(move |set| set.incremented_at(member)));
+        let increments = self.increments_of_scores(named, |_| true);
+        self.free_increments(key, &increments);
     }
 
-    /// Removes the steps of other incarnations in all members of a sorted set, before the whole key is removed.
+    /// Removes the increments of other incarnations in all members of a sorted set, before the whole key is removed.
     pub(super) fn free_scores(&mut self, key: &[u8]) {
         let Some(content) = self.keys.content(key) else { return };
-        let steps = self.steps_in_scores(content, |_| true);
-        self.free_steps(key, &steps);
+        let increments = self.increments_in_scores(content, |_| true);
+        self.free_increments(key, &increments);
     }
 
-    /// Returns the steps of other incarnations in members, if `test` is true for the last one.
-    fn steps_of_scores<'a>(
+    /// Returns the increments of other incarnations in members, if `test` is true for the last one.
+    fn increments_of_scores<'a>(
         &self,
         members: impl Iterator<Item = (&'a [u8], Cow<'a, Scalar>)>,
         test: impl Fn(Dot) -> bool,
-    ) -> OwnedSteps {
-        let mut steps = Vec::new();
+    ) -> OwnedIncrements {
+        let mut increments = Vec::new();
         for (member, scalar) in members {
-            for (last, total) in scalar.steps_with(self.me, &test) {
-                steps.push((
+            for (last, total) in scalar.increments_with(self.me, &test) {
+                increments.push((
                     Some(member.to_vec()),
                     (self.incarnations.id(last.incarnation()), last.number()),
                     total,
                 ));
             }
         }
-        steps
+        increments
     }
 
     /// Does the same for all members under a key.
-    pub(super) fn steps_in_scores(&self, content: Content<'_>, test: impl Fn(Dot) -> bool) -> OwnedSteps {
-        self.steps_of_scores(sets(content).flat_map(SortedSet::stepped), test)
+    pub(super) fn increments_in_scores(
+        &self,
+        content: Content<'_>,
+        test: impl Fn(Dot) -> bool,
+    ) -> OwnedIncrements {
+        self.increments_of_scores(sets(content).flat_map(SortedSet::incremented), test)
     }
 
-    pub(super) fn free_steps(&mut self, key: &[u8], steps: &OwnedSteps) {
-        let steps = steps.iter().map(|(member, last, total)| {
+    pub(super) fn free_increments(&mut self, key: &[u8], increments: &OwnedIncrements) {
+        let increments = increments.iter().map(|(member, last, total)| {
             (Bytes::new(member.as_deref().unwrap_or_default()), *last, total.clone())
         });
-        let steps: Vec<_> = steps.collect();
-        if !steps.is_empty() {
-            self.make(&part(key, ScoreChange::Free(steps)));
+        let increments: Vec<_> = increments.collect();
+        if !increments.is_empty() {
+            self.make(&part(key, ScoreChange::Free(increments)));
         }
     }
 }

@@ -182,7 +182,7 @@ impl Store {
         let field = name_of(self.id().node.as_str(), self.directory(), &generation);
         // What is missing was sold from a stock that others had removed.
         let missing = valid.iter().find(|part| part.name() == field).map_or(0, |part| part.count.min(0));
-        self.step_field(name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
+        self.increment_field(name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
     }
 
     /// Takes pieces from this site's parts, and returns how many are of each generation. Takes none if it has too few for now.
@@ -193,7 +193,7 @@ impl Store {
         for part in own {
             let taken = part.count.min(count);
             if taken > 0 {
-                self.step_field(name, part.name().as_bytes(), Number::from(-taken));
+                self.increment_field(name, part.name().as_bytes(), Number::from(-taken));
                 all.push((part.generation, taken));
                 count -= taken;
             }
@@ -208,7 +208,7 @@ impl Store {
         let Some(directory) = self.linked_directory(site) else { return false };
         let Some(taken) = self.take_stock(name, count) else { return false };
         for (generation, count) in taken {
-            self.step_field(name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
+            self.increment_field(name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
         }
         true
     }
@@ -245,7 +245,7 @@ impl Store {
         }
         for part in parts.valid {
             self.clear_field(name, part.name().as_bytes());
-            self.step_field(
+            self.increment_field(
                 name,
                 name_of(&part.site, part.directory, &generation).as_bytes(),
                 Number::from(part.count),

@@ -1,4 +1,4 @@
-//! The steps of other incarnations that a removal takes: their sums at that time.
+//! The increments of other incarnations that a removal takes: their sums at that time.
 
 use std::borrow::Cow;
 
@@ -17,25 +17,25 @@ use crate::types::Fields;
 pub(super) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 
 impl Store {
-    /// Returns the steps of other incarnations in the string and all fields of a key, which is to be removed. Of several sums of one
+    /// Returns the increments of other incarnations in the string and all fields of a key, which is to be removed. Of several sums of one
     /// incarnation, the latest is the first. Those in a sorted set are removed at once.
-    pub(super) fn steps_under(&mut self, key: &[u8]) -> OwnedSums {
+    pub(super) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_scores(key);
         match self.keys.content(key) {
             None | Some(Content::Set(_) | Content::SortedSet(_) | Content::List(_)) => Vec::new(),
-            Some(Content::Tallies(tallies)) => self.plain_steps(tallies),
-            Some(Content::Hash(fields)) => self.steps_of(None, Some(fields)),
+            Some(Content::Tallies(tallies)) => self.plain_increments(tallies),
+            Some(Content::Hash(fields)) => self.increments_of(None, Some(fields)),
             Some(Content::Object(object)) if object.is_written_string() => Vec::new(),
             Some(Content::Object(object)) => {
                 let parts =
                     std::iter::once(object).chain(object.expired.iter().map(|expired| &expired.content));
-                parts.flat_map(|part| self.steps_of(Some(&part.scalar), part.part())).collect()
+                parts.flat_map(|part| self.increments_of(Some(&part.scalar), part.part())).collect()
             }
         }
     }
 
     /// Returns the same for a string and the fields of a hash.
-    fn steps_of(&self, string: Option<&Scalar>, fields: Option<&Fields>) -> OwnedSums {
+    fn increments_of(&self, string: Option<&Scalar>, fields: Option<&Fields>) -> OwnedSums {
         let fields = fields.into_iter().flat_map(Fields::counters);
         let scalars = fields.map(|(name, scalar)| (Some(name), scalar));
         let mut seen = Vec::new();
@@ -48,15 +48,15 @@ impl Store {
     }
 
     /// Returns the same for a counter without an object.
-    fn plain_steps(&self, tallies: &[Packed]) -> OwnedSums {
+    fn plain_increments(&self, tallies: &[Packed]) -> OwnedSums {
         let others = tallies.iter().filter(|tally| tally.incarnation() != self.me && !tally.is_folded());
         let sums = others
             .map(|tally| SeenSum { incarnation: tally.incarnation(), total: Number::from(tally.total()) });
         sums.map(|sum| (None, self.named(sum))).collect()
     }
 
-    /// Returns the steps of other incarnations in a field of a hash.
-    pub(super) fn steps_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
+    /// Returns the increments of other incarnations in a field of a hash.
+    pub(super) fn increments_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
         let (content, at) = (self.keys.content(key), Target::field(key, field));
         let expired = content.and_then(Content::object).and_then(|object| object.expired.as_ref());
         let scalars = content.and_then(|content| content.counter_at(&at)).into_iter();

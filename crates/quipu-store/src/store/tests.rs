@@ -14,11 +14,11 @@ mod restarts;
 
 const SITES: usize = 3;
 
-/// The history of counters, for the specification: steps, and commands that clear them.
+/// The history of counters, for the specification: increments, and commands that clear them.
 #[derive(Default)]
 struct History {
-    /// Key, site, number among the site's operations, and the step.
-    steps: Vec<(usize, usize, usize, i64)>,
+    /// Key, site, number among the site's operations, and the increment.
+    increments: Vec<(usize, usize, usize, i64)>,
     /// Key, site, number, and how many operations of each site the clearing one had seen.
     clears: Vec<(usize, usize, usize, [usize; SITES])>,
 }
@@ -102,7 +102,7 @@ impl Cluster {
         }
     }
 
-    fn step(&mut self) -> String {
+    fn increment(&mut self) -> String {
         let site = self.rng.usize(..SITES);
         if self.rng.u8(..10) < 4 { self.deliver(site) } else { self.operate(site) }
     }
@@ -142,7 +142,7 @@ impl Cluster {
         here.seen[site] += 1;
         let made = here.seen[site];
         if command.starts_with("INCRBY c") {
-            self.history.steps.push((key, site, made, number));
+            self.history.increments.push((key, site, made, number));
         } else if command.starts_with("DEL c") {
             self.history.clears.push((key, site, made, here.seen));
         } else if command == "FLUSHALL" {
@@ -231,8 +231,8 @@ impl Cluster {
         said
     }
 
-    fn number_steps(&mut self) {
-        // Frames of one round can cause further ones, in which sites drop steps that others have removed.
+    fn number_increments(&mut self) {
+        // Frames of one round can cause further ones, in which sites drop increments that others have removed.
         for _ in 0..100 {
             for site in 0..SITES {
                 self.seal(site);
@@ -274,14 +274,14 @@ impl Cluster {
 }
 
 impl History {
-    /// Returns the sum of the known steps that no known clearing command had seen.
+    /// Returns the sum of the known increments that no known clearing command had seen.
     fn sum(&self, key: usize, known: &[usize; SITES]) -> i64 {
         let clears: Vec<_> =
             self.clears.iter().filter(|(at, site, made, _)| *at == key && *made <= known[*site]).collect();
-        let alive = self.steps.iter().filter(|(at, site, made, _)| {
+        let alive = self.increments.iter().filter(|(at, site, made, _)| {
             *at == key && *made <= known[*site] && !clears.iter().any(|(_, _, _, seen)| *made <= seen[*site])
         });
-        alive.map(|(_, _, _, step)| step).sum()
+        alive.map(|(_, _, _, increment)| increment).sum()
     }
 }
 
@@ -291,11 +291,11 @@ fn counters_show_what_their_history_says_and_sites_converge() {
         let mut cluster = Cluster::new(seed);
         let mut story = Vec::new();
         for _ in 0..cluster.rng.usize(5..60) {
-            story.push(cluster.step());
+            story.push(cluster.increment());
             let result = cluster.check();
             assert!(result.is_ok(), "seed {seed}: {}\n{}", result.unwrap_err(), story.join("\n"));
         }
-        cluster.number_steps();
+        cluster.number_increments();
         let result = cluster.check();
         assert!(result.is_ok(), "seed {seed}: {}\n{}", result.unwrap_err(), story.join("\n"));
         let [a, b, c] = [0, 1, 2].map(|site| cluster.sites[site].store.dump());
@@ -308,7 +308,7 @@ fn counters_show_what_their_history_says_and_sites_converge() {
 fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
-        (0..40).for_each(|_| _ = cluster.step());
+        (0..40).for_each(|_| _ = cluster.increment());
         cluster.seal(0);
         // The frames that site 0 has applied, in the order of its log.
         let source = &cluster.sites[0].store;

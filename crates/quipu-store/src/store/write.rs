@@ -22,13 +22,13 @@ impl Store {
     pub(crate) fn write(&mut self, key: &[u8], value: &[u8], keeps_expiry: bool) {
         let hides = self.passed(key) > 0;
         let rank = self.rank(key);
-        let steps = self.steps_under(key);
+        let increments = self.increments_under(key);
         self.change(&Change::Write {
             at: Target::key(key),
             time: self.now + rank,
             value: Bytes::new(value),
             keeps_expiry: keeps_expiry || hides,
-            seen: borrowed(&steps),
+            seen: borrowed(&increments),
         });
         if hides && !keeps_expiry {
             self.set_expiry(key, NEVER);

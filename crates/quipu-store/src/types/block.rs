@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use super::COPIED;
 use crate::incarnations::{Dot, Incarnation};
-use crate::steps::{folded, unfolded, write};
+use crate::increments::{folded, unfolded, write};
 
 /// Maximum number of entries of a part that is stored in one block.
 pub(crate) const ENTRIES: usize = 64;

@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::incarnations::{Dot, Incarnation};
+use crate::increments::{read, write};
 use crate::lean;
-use crate::steps::{read, write};
 
 /// The position of an element with one value, as nearly all are.
 pub(crate) trait Spot: Copy + Debug + PartialEq {

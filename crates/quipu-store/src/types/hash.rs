@@ -12,13 +12,13 @@ use super::{Block, COPIED, ENTRY, NoChange, Part, extrapolate};
 use crate::Store;
 use crate::change::{Change, FieldSum, SeenSum};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::scalar::{Scalar, Shown, Steps};
+use crate::scalar::{Increments, Scalar, Shown};
 use crate::table::{Cells, Table};
 
 /// Maximum number of fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
 const SMALL: (usize, usize) = (512, 64);
 
-/// The fields of a hash. A field without a value is kept while its steps are needed.
+/// The fields of a hash. A field without a value is kept while its increments are needed.
 #[derive(Clone)]
 pub(crate) enum Fields {
     Few(Block<Scalar>),
@@ -31,8 +31,8 @@ pub(crate) struct Many {
     table: Table<Scalar>,
     /// The cells of the fields that have a value.
     alive: Cells,
-    /// Number of fields with steps.
-    stepped: usize,
+    /// Number of fields with increments.
+    incremented: usize,
 }
 
 impl Default for Fields {
@@ -78,7 +78,7 @@ impl Fields {
     /// Returns the table of the fields. If there is none yet, it is made.
     fn many_mut(&mut self, seed: u64) -> &mut Many {
         if let Self::Few(block) = self {
-            let mut many = Many { table: Table::new(seed), alive: Cells::default(), stepped: 0 };
+            let mut many = Many { table: Table::new(seed), alive: Cells::default(), incremented: 0 };
             block.iter().for_each(|(field, scalar)| many.change(field, |known| *known = scalar));
             *self = Self::Many(Box::new(many));
         }
@@ -114,7 +114,7 @@ impl Fields {
                 let entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
                 Some(Cow::Owned(block.value(&entry)))
             }
-            Self::Many(many) if many.stepped == 0 => None,
+            Self::Many(many) if many.incremented == 0 => None,
             Self::Many(many) => many.table.get(field).map(Cow::Borrowed),
         }
     }
@@ -125,10 +125,10 @@ impl Fields {
     }
 
     /// Returns the sum of an incarnation in a field.
-    pub(crate) fn steps_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Steps> {
+    pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => block.steps_of(field, incarnation),
-            Self::Many(many) => many.table.get(field)?.steps_of(incarnation).cloned(),
+            Self::Few(block) => block.increments_of(field, incarnation),
+            Self::Many(many) => many.table.get(field)?.increments_of(incarnation).cloned(),
         }
     }
 
@@ -136,7 +136,7 @@ impl Fields {
     pub(crate) fn counters(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         let has_some = match self {
             Self::Few(block) => block.entries().any(|entry| entry.form > 1),
-            Self::Many(many) => many.stepped > 0,
+            Self::Many(many) => many.incremented > 0,
         };
         has_some.then(|| self.iter()).into_iter().flatten()
     }
@@ -200,14 +200,15 @@ impl Many {
 
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
         let Some(scalar) = self.table.at_mut(cell) else { return };
-        let (was_alive, was_stepped) = (scalar.is_alive(), scalar.has_steps());
+        let (was_alive, was_incremented) = (scalar.is_alive(), scalar.has_increments());
         change(scalar);
         match (was_alive, scalar.is_alive()) {
             (false, true) => self.alive.insert(cell),
             (true, false) => self.alive.remove(cell),
             _ => {}
         }
-        self.stepped = self.stepped + usize::from(scalar.has_steps()) - usize::from(was_stepped);
+        self.incremented =
+            self.incremented + usize::from(scalar.has_increments()) - usize::from(was_incremented);
         if scalar.is_empty() {
             self.table.remove(cell);
         }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::chunk::{Spot, Write};
 use super::position::mark_of;
 use crate::incarnations::Incarnation;
-use crate::steps::{folded, read, unfolded, write};
+use crate::increments::{folded, read, unfolded, write};
 
 /// The id of an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

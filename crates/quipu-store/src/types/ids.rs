@@ -1,9 +1,9 @@
-//! The ids of steps that count once.
+//! The ids of increments that count once.
 //!
-//! `QUIPU.INCRBY` makes an ordinary step of a counter. Its id is remembered beside the counter, and a known id does not count again.
-//! Two sites can count the same id before they hear from each other. All sites then exclude the same steps from the sum:
+//! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a known id does not count again.
+//! Two sites can count the same id before they hear from each other. All sites then exclude the same increments from the sum:
 //!
-//! - Of several steps with one id, only the first by the names of their incarnations counts.
+//! - Of several increments with one id, only the first by the names of their incarnations counts.
 //! - If a removal has taken one of them, none of the others counts: the event was in the counter when that was removed.
 //!
 //! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and every other site has
@@ -31,32 +31,32 @@ const EXAMINED: u32 = 10_000;
 /// The beginning of the hash of an id. So an id takes little memory, however long it is.
 pub(crate) type Digest = [u8; 16];
 
-/// A step with an id.
+/// An increment with an id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct IdChange {
     pub(crate) id: Digest,
-    /// The sum of the author's steps.
+    /// The sum of the author's increments.
     pub(crate) total: Number,
     pub(crate) by: i64,
 }
 
-/// A counted step.
+/// A counted increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Counted {
     dot: Dot,
     by: i64,
 }
 
-/// The steps with one id. Only concurrent ones are kept together.
-type Steps = SmallVec<[Counted; 1]>;
+/// The increments with one id. Only concurrent ones are kept together.
+type IdIncrements = SmallVec<[Counted; 1]>;
 
 /// The known ids of a counter.
 #[derive(Clone)]
 pub(crate) struct Ids {
-    table: Table<Steps>,
-    /// The cells of the ids with several steps.
+    table: Table<IdIncrements>,
+    /// The cells of the ids with several increments.
     several: BTreeSet<u32>,
-    /// The steps that do not count.
+    /// The increments that do not count.
     excluded: BTreeMap<Dot, i64>,
     /// Their sum for each incarnation, so that a read need not add them up.
     totals: BTreeMap<Incarnation, Number>,
@@ -77,35 +77,39 @@ pub(crate) struct IdsImage {
 #[derive(Serialize, Deserialize)]
 struct IdImage {
     id: Digest,
-    #[serde(deserialize_with = "steps")]
-    steps: Steps,
+    #[serde(deserialize_with = "increments")]
+    increments: IdIncrements,
 }
 
 /// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
-fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Steps, D::Error> {
+fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IdIncrements, D::Error> {
     Vec::deserialize(deserializer).map(SmallVec::from_vec)
 }
 
 impl Ids {
     /// Returns the number that was counted with an id.
     pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
-        self.table.get(id)?.first().map(|step| step.by)
+        self.table.get(id)?.first().map(|increment| increment.by)
     }
 
-    /// Returns the sum of the excluded steps that are part of the counter. `sum_of` returns the sum that contains a step.
+    /// Returns the sum of the excluded increments that are part of the counter. `sum_of` returns the sum that contains an increment.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
         self.totals.iter().fold(Number::ZERO, |all, (incarnation, total)| {
-            let steps = self.excluded.range(Dot::new(*incarnation, 1)..=Dot::new(*incarnation, Dot::PENDING));
+            let increments =
+                self.excluded.range(Dot::new(*incarnation, 1)..=Dot::new(*incarnation, Dot::PENDING));
             let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
-            let (first, last) = (steps.clone().next().and_then(sum), steps.clone().next_back().and_then(sum));
+            let (first, last) =
+                (increments.clone().next().and_then(sum), increments.clone().next_back().and_then(sum));
             if first.is_some() && first == last {
                 return all.plus(total);
             }
-            steps.filter(|step| sum(*step).is_some()).fold(all, |all, (_, by)| all.plus(&(*by).into()))
+            increments
+                .filter(|increment| sum(*increment).is_some())
+                .fold(all, |all, (_, by)| all.plus(&(*by).into()))
         })
     }
 
-    /// Returns true if some steps do not count.
+    /// Returns true if some increments do not count.
     pub(crate) fn excludes(&self) -> bool {
         !self.excluded.is_empty()
     }
@@ -115,7 +119,7 @@ impl Ids {
         self.examined.0 > 0 || now.abs_diff(self.examined.1) >= time / 16
     }
 
-    /// Forgets the next ids for whose steps `is_over` is true. `sum_of` returns the sum that contains a step.
+    /// Forgets the next ids for whose increments `is_over` is true. `sum_of` returns the sum that contains an increment.
     pub(crate) fn forget(
         &mut self,
         now: u64,
@@ -125,7 +129,11 @@ impl Ids {
         let (from, end) = (self.examined.0, u32::try_from(self.end()).unwrap_or(u32::MAX));
         let until = from.saturating_add(EXAMINED).min(end);
         for cell in from..until {
-            if self.table.at(cell).is_some_and(|(_, steps)| steps.iter().all(|step| is_over(step.dot))) {
+            if self
+                .table
+                .at(cell)
+                .is_some_and(|(_, increments)| increments.iter().all(|increment| is_over(increment.dot)))
+            {
                 self.table.remove(cell);
                 self.several.remove(&cell);
             }
@@ -136,7 +144,7 @@ impl Ids {
         }
     }
 
-    /// Unites old excluded steps of one sum. Whoever removes one of them removes all. Drops those that are removed.
+    /// Unites old excluded increments of one sum. Whoever removes one of them removes all. Drops those that are removed.
     fn unite_excluded(
         &mut self,
         is_over: &dyn Fn(Dot) -> bool,
@@ -161,7 +169,7 @@ impl Ids {
         self.retain_excluded(|_, _| true);
     }
 
-    /// Drops the excluded steps for which `keeps` is false, and adds up the others anew.
+    /// Drops the excluded increments for which `keeps` is false, and adds up the others anew.
     fn retain_excluded(&mut self, keeps: impl Fn(&Self, Dot) -> bool) {
         self.totals.clear();
         for (dot, by) in std::mem::take(&mut self.excluded) {
@@ -181,21 +189,23 @@ impl Ids {
         self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
-    /// Excludes the steps at a cell that do not count. `first` is the one that counts unless another one is removed.
+    /// Excludes the increments at a cell that do not count. `first` is the one that counts unless another one is removed.
     fn exclude(&mut self, cell: u32, first: Option<Dot>) {
-        let Some((_, steps)) = self.table.at(cell) else { return };
-        let (removed, there): (Steps, Steps) =
-            steps.iter().copied().partition(|step| self.is_removed(step.dot));
-        let others =
-            there.iter().filter(|step| !removed.is_empty() || first.is_some_and(|first| first != step.dot));
-        others.for_each(|step| self.add_excluded(step.dot, step.by));
+        let Some((_, increments)) = self.table.at(cell) else { return };
+        let (removed, there): (IdIncrements, IdIncrements) =
+            increments.iter().copied().partition(|increment| self.is_removed(increment.dot));
+        let others = there
+            .iter()
+            .filter(|increment| !removed.is_empty() || first.is_some_and(|first| first != increment.dot));
+        others.for_each(|increment| self.add_excluded(increment.dot, increment.by));
     }
 
-    /// Adds steps of an id.
-    fn add(&mut self, id: &[u8], steps: &[Counted]) -> u32 {
-        let cell = self.table.find_or_insert(id, Steps::new);
+    /// Adds increments of an id.
+    fn add(&mut self, id: &[u8], increments: &[Counted]) -> u32 {
+        let cell = self.table.find_or_insert(id, IdIncrements::new);
         if let Some(known) = self.table.at_mut(cell) {
-            let new: Steps = steps.iter().filter(|step| !known.contains(step)).copied().collect();
+            let new: IdIncrements =
+                increments.iter().filter(|increment| !known.contains(increment)).copied().collect();
             known.extend(new);
             if known.len() > 1 {
                 self.several.insert(cell);
@@ -221,21 +231,21 @@ impl Part for Ids {
     }
 
     fn apply(&mut self, change: &IdChange, author: &Author<'_>, (incarnations, _): (&Incarnations, u64)) {
-        let step = Counted { dot: author.dot, by: change.by };
+        let increment = Counted { dot: author.dot, by: change.by };
         if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
-            && !known.contains(&step)
+            && !known.contains(&increment)
         {
-            // The author had forgotten the steps that it had seen, because their time was over.
+            // The author had forgotten the increments that it had seen, because their time was over.
             known.retain(|known| {
                 !author.has_seen(known.dot)
-                    || known.dot > step.dot && known.dot.incarnation() == step.dot.incarnation()
+                    || known.dot > increment.dot && known.dot.incarnation() == increment.dot.incarnation()
             });
         }
-        let cell = self.add(&change.id, &[step]);
+        let cell = self.add(&change.id, &[increment]);
         if self.several.contains(&cell) {
-            let steps = self.table.at(cell).into_iter().flat_map(|(_, steps)| steps);
-            let first = steps
-                .map(|step| step.dot)
+            let increments = self.table.at(cell).into_iter().flat_map(|(_, increments)| increments);
+            let first = increments
+                .map(|increment| increment.dot)
                 .min_by_key(|dot| (incarnations.id(dot.incarnation()), dot.number()));
             self.exclude(cell, first);
         }
@@ -266,7 +276,7 @@ impl Part for Ids {
         if self.table.len() < other.table.len() {
             std::mem::swap(self, &mut other);
         }
-        other.table.iter().for_each(|(id, steps)| _ = self.add(id, steps));
+        other.table.iter().for_each(|(id, increments)| _ = self.add(id, increments));
         other.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(dot, by));
         other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
     }
@@ -288,13 +298,14 @@ impl Part for Ids {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.table.at(cell).map_or(0, |(_, steps)| COPIED * (1 + steps.len()))
+        self.table.at(cell).map_or(0, |(_, increments)| COPIED * (1 + increments.len()))
     }
 
     fn copied(&self, cells: Range<u32>) -> IdsImage {
         let ids = self.table.range(cells.clone());
-        let ids =
-            ids.filter_map(|(_, id, steps)| Some(IdImage { id: id.try_into().ok()?, steps: steps.clone() }));
+        let ids = ids.filter_map(|(_, id, increments)| {
+            Some(IdImage { id: id.try_into().ok()?, increments: increments.clone() })
+        });
         let rest = Some(self).filter(|_| cells.start == 0);
         IdsImage {
             ids: ids.collect(),
@@ -304,9 +315,9 @@ impl Part for Ids {
     }
 
     fn restore(&mut self, snapshot: IdsImage, name: &impl Fn(Dot) -> Dot) {
-        for IdImage { id, mut steps } in snapshot.ids {
-            steps.iter_mut().for_each(|step| step.dot = name(step.dot));
-            self.add(&id, &steps);
+        for IdImage { id, mut increments } in snapshot.ids {
+            increments.iter_mut().for_each(|increment| increment.dot = name(increment.dot));
+            self.add(&id, &increments);
         }
         snapshot.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
         snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
@@ -326,9 +337,10 @@ impl Part for Ids {
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String {
         let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
-        let steps =
-            |steps: &Steps| steps.iter().map(|step| (name(step.dot), step.by)).collect::<BTreeSet<_>>();
-        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, steps(all))).collect();
+        let increments = |increments: &IdIncrements| {
+            increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
+        };
+        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, increments(all))).collect();
         let excluded: BTreeMap<_, _> = self.excluded.iter().map(|(dot, by)| (name(*dot), by)).collect();
         format!("{ids:?} {excluded:?}")
     }

@@ -96,7 +96,7 @@ pub(crate) trait Part {
         Self: Sized;
 
     /// Applies a change. It removes only what its author had seen. `around` has all incarnations, and the number of the author's latest
-    /// mark: earlier steps belong to another sum, because the key had expired.
+    /// mark: earlier increments belong to another sum, because the key had expired.
     fn apply(&mut self, change: &Self::Change<'_>, author: &Author<'_>, around: (&Incarnations, u64))
     where
         Self: Sized;
@@ -139,7 +139,7 @@ pub(crate) trait Part {
         true
     }
 
-    /// Removes everything that the author had seen. `seen` has the steps of other incarnations among it, in the order of fields.
+    /// Removes everything that the author had seen. `seen` has the increments of other incarnations among it, in the order of fields.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
     /// Returns true if a change is part of the content for which `test` is true.

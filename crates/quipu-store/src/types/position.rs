@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::chunk::{Spot, Write};
 use crate::incarnations::Incarnation;
-use crate::steps::{folded, read, unfolded, write};
+use crate::increments::{folded, read, unfolded, write};
 
 /// The position is that of the previous element with the next index.
 const SAME: u8 = 0;

@@ -1,4 +1,4 @@
-//! The members of a sorted set, each with a score. A score is a written number and the steps of a counter on top of it, as the
+//! The members of a sorted set, each with a score. A score is a written number and the increments of a counter on top of it, as the
 //! value of a [field](super::hash).
 
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
@@ -20,7 +20,7 @@ use crate::Store;
 use crate::change::{FieldSum, SeenSum};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
-use crate::scalar::{Rule, Scalar, Steps, Written, score_in};
+use crate::scalar::{Increments, Rule, Scalar, Written, score_in};
 use crate::table::Table;
 pub(crate) use many::Entry as Member;
 use many::{Many, is_before};
@@ -28,7 +28,7 @@ use many::{Many, is_before};
 /// Maximum number of members, and most bytes of a name, of a sorted set that Redis stores in one piece.
 const SMALL: (usize, usize) = (128, 64);
 
-/// The members of a sorted set. A member without a score is kept while its steps are needed.
+/// The members of a sorted set. A member without a score is kept while its increments are needed.
 #[derive(Clone)]
 pub(crate) enum SortedSet {
     Few(Block<Scalar>),
@@ -37,7 +37,7 @@ pub(crate) enum SortedSet {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
-    /// Writes scores in place of everything that the author had seen, except the steps of other incarnations.
+    /// Writes scores in place of everything that the author had seen, except the increments of other incarnations.
     Write {
         /// The author's wall clock in milliseconds.
         time: u64,
@@ -45,13 +45,13 @@ pub(crate) enum ScoreChange<'a> {
         #[serde(borrow)]
         scores: Vec<(&'a Bytes, f64)>,
     },
-    /// Removes what the author had seen, except the steps of other incarnations.
+    /// Removes what the author had seen, except the increments of other incarnations.
     Remove(#[serde(borrow)] Vec<&'a Bytes>),
-    /// The sum of the author's steps is now `total`. It has grown by `by` since the author's previous step.
-    Step { member: &'a Bytes, total: Number, by: Number },
-    /// Removes steps of other incarnations. Each has the last of these steps, and their sum.
+    /// The sum of the author's increments is now `total`. It has grown by `by` since the author's previous increment.
+    Increment { member: &'a Bytes, total: Number, by: Number },
+    /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
-    /// Replaces the steps of earlier incarnations of the author's site by their sum. `last` is one of these steps, and had seen
+    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
     /// all others.
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
@@ -142,11 +142,11 @@ impl SortedSet {
         }
     }
 
-    /// Returns the steps of an incarnation in a member.
-    pub(crate) fn steps_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Steps> {
+    /// Returns the increments of an incarnation in a member.
+    pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => block.steps_of(member, incarnation),
-            Self::Many(_) => self.stepped_at(member)?.1.steps_of(incarnation).cloned(),
+            Self::Few(block) => block.increments_of(member, incarnation),
+            Self::Many(_) => self.incremented_at(member)?.1.increments_of(incarnation).cloned(),
         }
     }
 
@@ -158,27 +158,27 @@ impl SortedSet {
         }
     }
 
-    pub(crate) fn has_steps(&self) -> bool {
+    pub(crate) fn has_increments(&self) -> bool {
         match self {
             Self::Few(block) => block.entries().any(|entry| entry.form > 1),
-            Self::Many(many) => many.stepped > 0,
+            Self::Many(many) => many.incremented > 0,
         }
     }
 
-    /// The members with steps, and others that have no compact form.
-    pub(crate) fn stepped(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        let members = self.has_steps().then(|| self.iter()).into_iter().flatten();
+    /// The members with increments, and others that have no compact form.
+    pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+        let members = self.has_increments().then(|| self.iter()).into_iter().flatten();
         members.filter(|(_, scalar)| scalar.one_score().is_none())
     }
 
     /// Returns one of them.
-    pub(crate) fn stepped_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
+    pub(crate) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         match self {
             Self::Few(block) => {
                 let entry = block.find(member).ok().filter(|entry| entry.form > 1)?;
                 Some((entry.name, Cow::Owned(block.value(&entry))))
             }
-            Self::Many(many) => many.stepped_at(member),
+            Self::Many(many) => many.incremented_at(member),
         }
     }
 }
@@ -302,22 +302,22 @@ impl SortedSet {
                     self.change_beside(&mut older, member, seed, &|scalar| scalar.clear(author, &[]));
                 }
             }
-            ScoreChange::Step { member, total, by } => {
+            ScoreChange::Increment { member, total, by } => {
                 if let Self::Few(block) = self
                     && (mark, older.is_none()) == (0, true)
-                    && block.step(member, total, by, author.dot).is_some()
+                    && block.increment(member, total, by, author.dot).is_some()
                 {
                     return;
                 }
                 self.change_beside(&mut older, member, seed, &|scalar| {
-                    scalar.step(author.dot, total.clone(), by, mark);
+                    scalar.increment(author.dot, total.clone(), by, mark);
                 });
             }
-            ScoreChange::Free(steps) => {
-                for (member, (incarnation, last), total) in steps {
+            ScoreChange::Free(increments) => {
+                for (member, (incarnation, last), total) in increments {
                     if let Some(incarnation) = incarnations.find(*incarnation) {
                         self.change_beside(&mut older, member, seed, &|scalar| {
-                            scalar.remove_steps(incarnation, *last, total);
+                            scalar.remove_increments(incarnation, *last, total);
                         });
                     }
                 }
@@ -376,7 +376,7 @@ impl Part for SortedSet {
     }
 
     fn adds(change: &ScoreChange<'_>) -> bool {
-        matches!(change, ScoreChange::Write { .. } | ScoreChange::Step { .. })
+        matches!(change, ScoreChange::Write { .. } | ScoreChange::Increment { .. })
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {

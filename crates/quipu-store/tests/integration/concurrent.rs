@@ -124,7 +124,7 @@ fn show(reply: &Reply) -> String {
 }
 
 #[test]
-fn steps_of_both_sites_count() {
+fn increments_of_both_sites_count() {
     case("", "INCRBY k 7", "INCRBY k 3", "GET k", "10");
     case("SET k 1.5", "INCRBYFLOAT k .25", "INCRBYFLOAT k .5", "GET k", "2.25");
     case("HSET h f 1", "HINCRBY h f 2", "HINCRBY h f 3", "HGET h f", "6");
@@ -173,7 +173,7 @@ fn a_flush_leaves_what_the_other_site_writes() {
 }
 
 #[test]
-fn a_written_number_and_a_concurrent_step_add_up() {
+fn a_written_number_and_a_concurrent_increment_add_up() {
     case("SET k 10", "SET k 100", "INCRBY k 5", "GET k", "105");
     case("INCRBY k 10", "SET k 100", "INCRBY k 5", "GET k", "105");
     case("SET k 10", "SET k text", "INCRBY k 5", "GET k", "text");
@@ -345,9 +345,9 @@ fn members_that_both_sites_added_cost_little_more_than_others() {
 }
 
 #[test]
-fn a_sum_beyond_64_bits_can_be_stepped_back() {
+fn a_sum_beyond_64_bits_can_be_incremented_back() {
     let max = i64::MAX - 7;
-    for (before, step, back) in [
+    for (before, increment, back) in [
         (format!("SET k {max}"), "INCRBY k 5", "DECRBY k 100"),
         (format!("HSET k f {max}"), "HINCRBY k f 5", "HINCRBY k f -100"),
     ] {
@@ -355,7 +355,7 @@ fn a_sum_beyond_64_bits_can_be_stepped_back() {
         sites.call(0, &before);
         sites.heal();
         for site in [0, 1] {
-            sites.call(site, step);
+            sites.call(site, increment);
         }
         sites.heal();
         assert_eq!(sites.call(0, back), Reply::Integer(max - 90));
@@ -363,7 +363,7 @@ fn a_sum_beyond_64_bits_can_be_stepped_back() {
 }
 
 #[test]
-fn concurrent_values_are_explained_with_the_steps_on_them() {
+fn concurrent_values_are_explained_with_the_increments_on_them() {
     case("SET k 1", "SET k 7", "INCRBY k 3", "QUIPU.EXPLAIN k", "{types values {10} {string}}");
     case("", "INCR k", "INCR k", "QUIPU.EXPLAIN k", "{types values {2} {string}}");
 }

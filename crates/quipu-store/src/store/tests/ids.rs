@@ -1,9 +1,9 @@
-//! Steps that count once.
+//! Increments that count once.
 
 use super::*;
 use crate::testing::{say, store};
 
-/// Returns a random command on a counter whose steps have ids.
+/// Returns a random command on a counter whose increments have ids.
 pub(super) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
     let id = rng.u8(..4);
     match rng.u8(..12) {
@@ -91,7 +91,7 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
 }
 
 #[test]
-fn snapshots_have_the_ids_and_the_steps_that_do_not_count() {
+fn snapshots_have_the_ids_and_the_increments_that_do_not_count() {
     let mut sites = [store("a", 1), store("b", 2)];
     for id in 0..200 {
         for site in &mut sites {

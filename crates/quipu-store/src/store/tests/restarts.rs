@@ -4,10 +4,10 @@ use super::*;
 use crate::types::SortedSet;
 
 #[test]
-fn steps_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
+fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
     let (least, max) = (i64::MIN, i64::MAX);
     let value = |store: &mut Store| call(store, "GET n");
-    // Steps of one frame, and of a frame each.
+    // Increments of one frame, and of a frame each.
     for seals in [false, true] {
         let (mut store, mut log) = (restart(&[], 1), Vec::new());
         let mut run = |line: &str| {
@@ -78,7 +78,7 @@ fn restarts_do_not_make_counters_grow() {
 fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     let mut log = Vec::new();
     for incarnation in 1..=20 {
-        // A site without others does not fold its steps.
+        // A site without others does not fold its increments.
         let mut store = restart(&log, incarnation);
         call(&mut store, "INCR n");
         call(&mut store, "INCR n");

@@ -71,7 +71,7 @@ impl Store {
 
     /// Returns true if a frame can change what clients see under one of these stored names.
     pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
-        let Ok(Parsed { changes, mut steps, .. }) = Parsed::parse(frame) else { return true };
+        let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
         let affects = |change: &Change<'_>| match change {
             Change::Home { .. } | Change::Result { .. } => false,
             Change::Flush => true,
@@ -79,7 +79,8 @@ impl Store {
             change => change.key() == RESERVED || names.contains(&change.key()),
         };
         changes.iter().any(affects)
-            || std::iter::from_fn(|| steps.next().map(|step| names.contains(&step.key))).any(|is_in| is_in)
+            || std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)))
+                .any(|is_in| is_in)
     }
 }
 

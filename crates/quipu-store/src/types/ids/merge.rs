@@ -1,6 +1,6 @@
 //! Merging the ids of two snapshots.
 
-use super::{Ids, Part, Steps};
+use super::{IdIncrements, Ids, Part};
 use crate::incarnations::{Dot, Incarnations, Sides};
 use crate::scalar::mark;
 
@@ -12,13 +12,13 @@ impl Ids {
         sides: &Sides,
         (incarnations, seed): (&Incarnations, u64),
     ) -> Self {
-        let (mut all, none) = (Self::new(seed), Steps::new());
+        let (mut all, none) = (Self::new(seed), IdIncrements::new());
         let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
         for (id, _) in self.table.iter().chain(new) {
             let [ours, theirs] = [self, other].map(|ids| ids.table.get(id).unwrap_or(&none));
-            let steps = sides.merge(ours, theirs, |step| step.dot);
-            if !steps.is_empty() {
-                all.add(id, &steps);
+            let increments = sides.merge(ours, theirs, |increment| increment.dot);
+            if !increments.is_empty() {
+                all.add(id, &increments);
             }
         }
         self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
@@ -30,9 +30,9 @@ impl Ids {
             }
         }
         for cell in all.several.clone() {
-            let steps = all.table.at(cell).into_iter().flat_map(|(_, steps)| steps);
+            let increments = all.table.at(cell).into_iter().flat_map(|(_, increments)| increments);
             let name = |dot: &Dot| (incarnations.id(dot.incarnation()), dot.number());
-            let first = steps.map(|step| step.dot).min_by_key(name);
+            let first = increments.map(|increment| increment.dot).min_by_key(name);
             all.exclude(cell, first);
         }
         all

@@ -1,6 +1,6 @@
 //! The members of a sorted set that is too large for a [block](crate::types::Block).
 //!
-//! Most members have one written score, or the steps of one site. These take little memory, and [`Scalar`] holds all others.
+//! Most members have one written score, or the increments of one site. These take little memory, and [`Scalar`] holds all others.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -22,8 +22,8 @@ pub(crate) struct Many {
     others: BTreeMap<u32, Scalar>,
     /// The cells of the members that have a score, by score and name.
     pub(super) order: Order,
-    /// Number of members with steps.
-    pub(super) stepped: usize,
+    /// Number of members with increments.
+    pub(super) incremented: usize,
 }
 
 /// A member in 21 bytes.
@@ -31,8 +31,8 @@ pub(crate) struct Many {
 pub(crate) enum Entry {
     /// One written score, and the change that wrote it.
     Written(Rule, Origin, [u8; 8]),
-    /// The steps of one incarnation.
-    Steps(Packed),
+    /// The increments of one incarnation.
+    Increments(Packed),
     /// The score of a member whose content is elsewhere, if it has one.
     Other(Option<[u8; 8]>),
 }
@@ -72,8 +72,9 @@ impl Entry {
     /// Returns the compact form of a member's content, if it has one.
     fn of(scalar: &Scalar) -> Self {
         let written = scalar.one_score().and_then(|(dot, at, written)| Self::of_score(dot, at, written));
-        let steps = || Some(Self::Steps(*scalar.tallies()?.first().filter(|_| scalar.parts().count() == 1)?));
-        written.or_else(steps).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
+        let increments =
+            || Some(Self::Increments(*scalar.tallies()?.first().filter(|_| scalar.parts().count() == 1)?));
+        written.or_else(increments).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
     }
 
     /// Returns the compact form of one written score, if it has one.
@@ -88,7 +89,7 @@ impl Entry {
                 let (dot, at) = origin.parts();
                 Some(Scalar::of_score(dot, at, Written { rule, score: f64::from_le_bytes(score) }))
             }
-            Self::Steps(steps) => Some(Scalar::of_tallies(&[steps])),
+            Self::Increments(increments) => Some(Scalar::of_tallies(&[increments])),
             Self::Other(_) => None,
         }
     }
@@ -99,7 +100,7 @@ impl Entry {
         match self {
             Self::Written(.., score) => Some(f64::from_le_bytes(*score)),
             #[expect(clippy::cast_precision_loss, reason = "the sum has 40 bits")]
-            Self::Steps(steps) => Some(steps.total() as f64),
+            Self::Increments(increments) => Some(increments.total() as f64),
             Self::Other(score) => score.map(f64::from_le_bytes),
         }
     }
@@ -108,7 +109,7 @@ impl Entry {
 /// Reading.
 impl Many {
     pub(super) fn new(seed: u64) -> Self {
-        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), stepped: 0 }
+        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), incremented: 0 }
     }
 
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
@@ -142,8 +143,8 @@ impl Many {
     }
 
     /// Returns a member that has something else than one written score.
-    pub(super) fn stepped_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
-        let cell = if self.stepped > 0 { self.table.find(member)? } else { return None };
+    pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
+        let cell = if self.incremented > 0 { self.table.find(member)? } else { return None };
         let (name, entry) = self.table.at(cell)?;
         if matches!(entry, Entry::Written(..)) { None } else { Some((name, self.scalar_at(cell)?)) }
     }
@@ -156,7 +157,7 @@ impl Many {
     pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         let has = |entry: &Entry| match entry {
             Entry::Written(_, origin, _) => test(origin.dot()),
-            Entry::Steps(steps) => test(steps.last()),
+            Entry::Increments(increments) => test(increments.last()),
             Entry::Other(_) => false,
         };
         self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
@@ -178,9 +179,10 @@ impl Many {
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
         let Some((_, entry)) = self.table.at(cell) else { return };
         let mut scalar = entry.to_scalar().or_else(|| self.others.remove(&cell)).unwrap_or_default();
-        let had_steps = scalar.has_steps();
+        let had_increments = scalar.has_increments();
         change(&mut scalar);
-        self.stepped = self.stepped + usize::from(scalar.has_steps()) - usize::from(had_steps);
+        self.incremented =
+            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
         let entry = Entry::of(&scalar);
         self.set(cell, entry);
         if scalar.is_empty() {
@@ -240,7 +242,7 @@ impl Many {
         if self.has(&|dot| !author.has_seen(dot)) {
             self.change_all(|_, scalar| scalar.clear(author, &[]));
         } else {
-            (self.order, self.stepped) = (Order::default(), 0);
+            (self.order, self.incremented) = (Order::default(), 0);
             self.table.clear();
             self.others.clear();
         }

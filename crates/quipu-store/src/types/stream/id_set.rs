@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::incarnations::Incarnation;
-use crate::steps::{read, write};
+use crate::increments::{read, write};
 use crate::types::Sequence;
 use crate::types::chunk::{Element, Spot, Write};
 use crate::types::id::Id;

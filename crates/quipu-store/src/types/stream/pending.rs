@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::id_set::IdSet;
 use crate::incarnations::{Author, Dot};
-use crate::steps::write;
+use crate::increments::write;
 use crate::types::chunk::{Element, Write};
 use crate::types::id::{Added, Id};
 use crate::types::{Sequence, take};

@@ -81,7 +81,7 @@ fn what_is_written_after_a_expiry_is_kept() {
     check("SADD k x", &apart("SADD k new"), "SMEMBERS k", "{new}");
     check("HSET k f 1", &apart("HSET k g 2"), "HGETALL k", "{2 g}");
     check("SET k x", &apart("SET k new"), "GET k", "new");
-    // All steps of a site are as old as the last one, and so is what it adds to a sketch.
+    // All increments of a site are as old as the last one, and so is what it adds to a sketch.
     let run = |before, site, new, question| {
         run(before, &[(1 - site, 0, "EXPIRE k 5"), (site, 20, new)], question, false)
     };

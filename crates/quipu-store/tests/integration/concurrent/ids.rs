@@ -1,4 +1,4 @@
-//! Steps of counters that have ids.
+//! Increments of counters that have ids.
 
 use quipu_store::{FORMAT, Replies, Reply, Store};
 

@@ -35,11 +35,11 @@ fn written_scores_are_applied_in_the_order_of_the_clocks() {
 }
 
 #[test]
-fn steps_of_scores_add_up() {
+fn increments_of_scores_add_up() {
     case_of_both("ZADD z 1 x", "ZINCRBY z 2 x", "ZINCRBY z 3 x", "ZSCORE z x", "6");
     case_of_both("", "ZINCRBY z .1 x", "ZINCRBY z .2 x; ZINCRBY z 1 x", "ZSCORE z x", "1.3");
     case_of_both("ZADD z 4 x", "ZADD z 10 x", "ZINCRBY z 2 x", "ZSCORE z x", "12");
-    // A step with an infinite result is a write, and so is one with too many decimal places.
+    // An increment with an infinite result is a write, and so is one with too many decimal places.
     case("ZADD z 1 x", "ZINCRBY z +inf x", "ZINCRBY z -inf x", "ZSCORE z x", "-inf");
     case("ZADD z 0 x", "ZINCRBY z 1e-30 x", "ZINCRBY z 2e-30 x", "ZRANGEBYSCORE z 2e-30 2e-30", "{x}");
 }

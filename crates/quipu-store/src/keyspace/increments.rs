@@ -1,6 +1,6 @@
-//! Steps of counters. Most counters need no object, and their steps take a short path.
+//! Increments of counters. Most counters need no object, and their increments take a short path.
 //!
-//! Steps of this site are *pending* until the frame is sealed. Only then do they get a number, so several steps of one
+//! Increments of this site are *pending* until the frame is sealed. Only then do they get a number, so several increments of one
 //! counter become one change.
 
 use smallvec::SmallVec;
@@ -9,21 +9,21 @@ use super::Keyspace;
 use crate::change::{Change, Target};
 use crate::content::{Content, Short};
 use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
+use crate::increments::{Increment, IncrementWriter};
 use crate::lean;
 use crate::number::Number;
-use crate::steps::{Run, Step};
 use crate::tally::{INCARNATIONS, Packed, Tally};
 
-/// Number of counters with pending steps among which one is searched.
+/// Number of counters with pending increments among which one is searched.
 const LATEST: usize = 1024;
 
-/// Number of counters that are prefetched at a time before their steps get numbers.
+/// Number of counters that are prefetched at a time before their increments get numbers.
 const PREFETCHED: usize = 32;
 
 impl Keyspace {
     /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
     #[inline]
-    pub(crate) fn quick_step(&mut self, me: Incarnation, key: &[u8], by: i64) -> Option<i64> {
+    pub(crate) fn quick_increment(&mut self, me: Incarnation, key: &[u8], by: i64) -> Option<i64> {
         if me >= INCARNATIONS {
             return None;
         }
@@ -40,7 +40,7 @@ impl Keyspace {
         let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
         let sum = tallies.iter().map(Packed::total).sum::<i64>().checked_add(by)?;
         let Some(own) = tallies.iter_mut().find(|tally| tally.incarnation() == me) else {
-            // More writers can be earlier incarnations of this site. The general path folds their steps.
+            // More writers can be earlier incarnations of this site. The general path folds their increments.
             let is_new = tallies.len() == 1 && self.add_tally(cell, new()?);
             self.pending.extend(is_new.then_some((cell, 0)));
             return is_new.then_some(sum);
@@ -65,7 +65,7 @@ impl Keyspace {
     }
 
     /// Adds to any counter. The caller has checked that the value is a number and that the sum fits. Frames have the `format`.
-    pub(crate) fn step(
+    pub(crate) fn increment(
         &mut self,
         me: Incarnation,
         key: &[u8],
@@ -78,13 +78,13 @@ impl Keyspace {
         self.change(cell, |object| {
             let dot = Dot::new(me, Dot::PENDING);
             object.begin(dot, incarnations, seed);
-            if let Some(steps) = object.own_steps(&Target::key(key), me) {
-                (before, total) = (steps.total.clone(), steps.total.plus(by).fitted(format));
-                was_pending = steps.last == dot;
+            if let Some(increments) = object.own_increments(&Target::key(key), me) {
+                (before, total) = (increments.total.clone(), increments.total.plus(by).fitted(format));
+                was_pending = increments.last == dot;
             }
-            object.scalar.step(dot, total.clone(), by, object.expiries.mark_of(me));
+            object.scalar.increment(dot, total.clone(), by, object.expiries.mark_of(me));
         });
-        // This site's own sum can need more than 64 bits, even if the value and the step do not.
+        // This site's own sum can need more than 64 bits, even if the value and the increment do not.
         match (before.as_integer(), total.as_integer()) {
             (Some(before), Some(_)) if !was_pending => self.pending.push((cell, before)),
             _ if !was_pending => self.fractions.push((cell, before)),
@@ -96,14 +96,19 @@ impl Keyspace {
         }
     }
 
-    /// Takes the counters with pending steps that need more than an integer of 64 bits, each with the sum before these
-    /// steps.
+    /// Takes the counters with pending increments that need more than an integer of 64 bits, each with the sum before these
+    /// increments.
     pub(crate) fn take_fractions(&mut self) -> Vec<(u32, Number)> {
         std::mem::take(&mut self.fractions)
     }
 
-    /// Numbers all other pending steps, beginning after `known`, and puts them into `run`.
-    pub(crate) fn number_all_steps(&mut self, me: Incarnation, mut known: u64, run: &mut Run) {
+    /// Numbers all other pending increments, beginning after `known`, and puts them into `run`.
+    pub(crate) fn number_all_increments(
+        &mut self,
+        me: Incarnation,
+        mut known: u64,
+        run: &mut IncrementWriter,
+    ) {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
             if at.is_multiple_of(PREFETCHED) {
@@ -113,11 +118,11 @@ impl Keyspace {
                 && let Some(tallies) = self.contents.tallies_mut(short)
                 && let Some(own) =
                     tallies.iter_mut().find(|tally| tally.incarnation() == me && tally.is_pending())
-                && own.number_steps(known + 1).is_some()
+                && own.number_increments(known + 1).is_some()
             {
                 known += 1;
                 run.push(name, own.total(), before);
-            } else if let Some((name, total)) = self.number_steps(me, cell, known + 1)
+            } else if let Some((name, total)) = self.number_increments(me, cell, known + 1)
                 && let Some(total) = total.as_integer()
             {
                 known += 1;
@@ -128,8 +133,8 @@ impl Keyspace {
         self.pending = pending;
     }
 
-    /// Takes the pending steps of a counter, with the sum before them. If it was not among the latest counters, all pending
-    /// steps are taken, because many searches would take long.
+    /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest counters, all pending
+    /// increments are taken, because many searches would take long.
     pub(crate) fn take_pending_at(&mut self, me: Incarnation, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         if self.pending.is_empty() && self.fractions.is_empty() {
             return SmallVec::new();
@@ -137,7 +142,7 @@ impl Keyspace {
         let Some(cell) = self.find(key).filter(|cell| self.is_pending(me, *cell)) else {
             return SmallVec::new();
         };
-        // Most keys are changed again soon after a step.
+        // Most keys are changed again soon after an increment.
         if let Some(at) = latest(&self.pending, cell) {
             let (cell, before) = self.pending.swap_remove(at);
             return SmallVec::from([(cell, before.into())]);
@@ -149,21 +154,22 @@ impl Keyspace {
         self.fractions.drain(..).chain(whole).collect()
     }
 
-    /// Returns true if the latest steps of a counter are not in a frame yet.
+    /// Returns true if the latest increments of a counter are not in a frame yet.
     fn is_pending(&self, me: Incarnation, cell: u32) -> bool {
         match self.at(cell) {
             Some((_, Content::Tallies(tallies))) => {
                 tallies.iter().any(|tally| tally.incarnation() == me && tally.is_pending())
             }
-            Some((_, Content::Object(object))) => {
-                object.scalar.steps_of(me).is_some_and(|steps| steps.last.number() == Dot::PENDING)
-            }
+            Some((_, Content::Object(object))) => object
+                .scalar
+                .increments_of(me)
+                .is_some_and(|increments| increments.last.number() == Dot::PENDING),
             _ => false,
         }
     }
 
-    /// Numbers the pending steps at a cell, and returns the key and the sum. Returns `None` if nothing is pending.
-    pub(crate) fn number_steps(
+    /// Numbers the pending increments at a cell, and returns the key and the sum. Returns `None` if nothing is pending.
+    pub(crate) fn number_increments(
         &mut self,
         me: Incarnation,
         cell: u32,
@@ -172,30 +178,30 @@ impl Keyspace {
         let (name, short) = self.table.entry_mut(cell)?;
         let (name, dot) = (name.to_vec(), Dot::new(me, number));
         if let Some(object) = self.contents.object_mut(*short) {
-            return Some((name, object.scalar.number_steps(dot)?));
+            return Some((name, object.scalar.number_increments(dot)?));
         }
         let mut object = self.contents.take(*short);
-        let total = object.scalar.number_steps(dot);
+        let total = object.scalar.number_increments(dot);
         *short = self.contents.insert(object);
         Some((name, total?))
     }
 
-    /// Applies a step of a counter, as [`Keyspace::apply`] does.
-    pub(crate) fn apply_step(
+    /// Applies an increment of a counter, as [`Keyspace::apply`] does.
+    pub(crate) fn apply_increment(
         &mut self,
-        step: &Step<'_>,
+        increment: &Increment<'_>,
         author: &Author<'_>,
         incarnations: &Incarnations,
         me: Incarnation,
         leftovers: &mut Vec<Vec<u8>>,
     ) {
-        if self.set_tally(step, author.dot).is_some() {
+        if self.set_tally(increment, author.dot).is_some() {
             return;
         }
-        let total = Number::from(step.total);
-        let by = total.minus(&step.before.into());
+        let total = Number::from(increment.total);
+        let by = total.minus(&increment.before.into());
         self.apply(
-            &Change::Step { at: Target::key(step.key), total, by },
+            &Change::Increment { at: Target::key(increment.key), total, by },
             author,
             incarnations,
             me,
@@ -204,23 +210,23 @@ impl Keyspace {
     }
 
     /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.
-    fn set_tally(&mut self, step: &Step<'_>, dot: Dot) -> Option<()> {
-        let new = Packed::new(Tally { first: dot.number(), last: dot, total: step.total })?;
-        let Some(cell) = self.find(step.key) else {
+    fn set_tally(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
+        let new = Packed::new(Tally { first: dot.number(), last: dot, total: increment.total })?;
+        let Some(cell) = self.find(increment.key) else {
             // Otherwise the beginning of the sum was removed.
-            if step.before == 0 {
-                self.insert(step.key, Short::Here(new));
-                self.count_of(step.key).alive += 1;
+            if increment.before == 0 {
+                self.insert(increment.key, Short::Here(new));
+                self.count_of(increment.key).alive += 1;
             }
-            return (step.before == 0).then_some(());
+            return (increment.before == 0).then_some(());
         };
         let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
         match tallies.iter_mut().find(|tally| tally.incarnation() == dot.incarnation()) {
             Some(tally) if tally.last().number() > dot.number() => Some(()),
             // The incarnation has begun a new sum.
-            Some(tally) if step.before == 0 && tally.total() != 0 && tally.last() != dot => None,
-            Some(tally) => tally.set(dot.number(), step.total),
-            None => (step.before == 0 && self.add_tally(cell, new)).then_some(()),
+            Some(tally) if increment.before == 0 && tally.total() != 0 && tally.last() != dot => None,
+            Some(tally) => tally.set(dot.number(), increment.total),
+            None => (increment.before == 0 && self.add_tally(cell, new)).then_some(()),
         }
     }
 }
@@ -239,7 +245,7 @@ mod tests {
     use crate::{Replies, Store};
 
     #[test]
-    fn removing_counters_in_the_frame_that_steps_them_takes_linear_time() {
+    fn removing_counters_in_the_frame_that_increments_them_takes_linear_time() {
         const MANY: usize = 3 * LATEST;
         let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
         let call = |store: &mut Store, name: &[u8], key: usize| {
@@ -248,7 +254,7 @@ mod tests {
         (0..MANY).for_each(|key| call(&mut store, b"INCR", key));
         let mut searched = 0;
         for key in 0..MANY {
-            // A search begins at the latest steps, and those of this key are the oldest.
+            // A search begins at the latest increments, and those of this key are the oldest.
             searched += store.keys.pending.len();
             call(&mut store, b"DEL", key);
         }

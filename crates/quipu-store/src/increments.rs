@@ -1,6 +1,6 @@
-//! The encoding of counter steps at the end of a frame.
+//! The encoding of counter increments at the end of a frame.
 //!
-//! Most changes are steps of counters, and most keys of an application begin alike. A step therefore contains only the
+//! Most changes are increments of counters, and most keys of an application begin alike. An increment therefore contains only the
 //! part of its key that differs from the previous one:
 //!
 //! ```text
@@ -13,19 +13,19 @@
 /// Longest beginning that a key takes from the previous one, in bytes.
 const COMMON: usize = 64;
 
-/// Maximum number of steps in a [`Batch`].
+/// Maximum number of increments in a [`Batch`].
 const BATCH: usize = 32;
 
-/// Encodes steps.
+/// Encodes increments.
 #[derive(Default)]
-pub(crate) struct Run {
+pub(crate) struct IncrementWriter {
     bytes: Vec<u8>,
     count: u64,
     /// The beginning of the previous key.
     previous: Vec<u8>,
 }
 
-impl Run {
+impl IncrementWriter {
     pub(crate) const fn count(&self) -> u64 {
         self.count
     }
@@ -34,7 +34,7 @@ impl Run {
         &self.bytes
     }
 
-    /// Adds a step: the sum of the author's steps now, and the one in the previous frame.
+    /// Adds an increment: the sum of the author's increments now, and the one in the previous frame.
     pub(crate) fn push(&mut self, key: &[u8], total: i64, before: i64) {
         let common = common(&self.previous, key);
         let rest = &key[common..];
@@ -53,47 +53,47 @@ impl Run {
     }
 }
 
-/// Decodes steps.
-pub(crate) struct Steps<'a> {
+/// Decodes increments.
+pub(crate) struct IncrementReader<'a> {
     rest: &'a [u8],
     key: Vec<u8>,
 }
 
-/// A decoded step.
-pub(crate) struct Step<'a> {
+/// A decoded increment.
+pub(crate) struct Increment<'a> {
     pub(crate) key: &'a [u8],
-    /// The sum of the author's steps.
+    /// The sum of the author's increments.
     pub(crate) total: i64,
     /// The same sum in the author's previous frame.
     pub(crate) before: i64,
 }
 
-/// Decoded steps whose keys are looked up together.
+/// Decoded increments whose keys are looked up together.
 #[derive(Default)]
 pub(crate) struct Batch {
     /// The keys, one after the other.
     keys: Vec<u8>,
-    /// For each step: the end of its key, and both sums.
-    steps: Vec<(usize, i64, i64)>,
+    /// For each increment: the end of its key, and both sums.
+    increments: Vec<(usize, i64, i64)>,
 }
 
 impl Batch {
-    /// Replaces the content with the next steps. Returns false if there are none.
-    pub(crate) fn fill(&mut self, steps: &mut Steps<'_>) -> bool {
+    /// Replaces the content with the next increments. Returns false if there are none.
+    pub(crate) fn fill(&mut self, increments: &mut IncrementReader<'_>) -> bool {
         self.keys.clear();
-        self.steps.clear();
-        while self.steps.len() < BATCH
-            && let Some(Step { key, total, before }) = steps.next()
+        self.increments.clear();
+        while self.increments.len() < BATCH
+            && let Some(Increment { key, total, before }) = increments.next()
         {
             self.keys.extend_from_slice(key);
-            self.steps.push((self.keys.len(), total, before));
+            self.increments.push((self.keys.len(), total, before));
         }
-        !self.steps.is_empty()
+        !self.increments.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Step<'_>> + Clone {
-        let begins = std::iter::once(0).chain(self.steps.iter().map(|(end, ..)| *end));
-        begins.zip(&self.steps).map(|(begin, (end, total, before))| Step {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Increment<'_>> + Clone {
+        let begins = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
+        begins.zip(&self.increments).map(|(begin, (end, total, before))| Increment {
             key: &self.keys[begin..*end],
             total: *total,
             before: *before,
@@ -101,13 +101,13 @@ impl Batch {
     }
 }
 
-impl<'a> Steps<'a> {
+impl<'a> IncrementReader<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, key: Vec::new() }
     }
 
-    /// Decodes the next step. Returns `None` after the last one, and for invalid bytes.
-    pub(crate) fn next(&mut self) -> Option<Step<'_>> {
+    /// Decodes the next increment. Returns `None` after the last one, and for invalid bytes.
+    pub(crate) fn next(&mut self) -> Option<Increment<'_>> {
         let common = self.length()?;
         if common > self.key.len().min(COMMON) {
             return None;
@@ -118,10 +118,10 @@ impl<'a> Steps<'a> {
         self.key.truncate(common);
         self.key.extend_from_slice(rest);
         let (total, by) = (unfolded(self.number()?), unfolded(self.number()?));
-        Some(Step { key: &self.key, total, before: total.wrapping_sub(by) })
+        Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
     }
 
-    /// Returns true if the bytes are exactly this many steps.
+    /// Returns true if the bytes are exactly this many increments.
     pub(crate) fn are_valid(mut self, count: u64) -> bool {
         (0..count).all(|_| self.next().is_some()) && self.rest.is_empty()
     }
@@ -198,9 +198,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn steps_come_back_as_they_were() {
+    fn increments_come_back_as_they_were() {
         let long = [b'x'; 200];
-        let steps: [(&[u8], i64, i64); 7] = [
+        let increments: [(&[u8], i64, i64); 7] = [
             (b"likes:1", 1, 1),
             (b"likes:12", 300, -5),
             (b"", i64::MIN, i64::MAX),
@@ -209,29 +209,34 @@ mod tests {
             (&long, -64, -65),
             (b"xy", 7, 7),
         ];
-        let mut run = Run::default();
-        for (key, total, before) in steps {
+        let mut run = IncrementWriter::default();
+        for (key, total, before) in increments {
             run.push(key, total, before);
         }
-        let mut decoded = Steps::new(run.bytes());
-        for (key, total, before) in steps {
-            let step = decoded.next().unwrap();
-            assert_eq!((step.key, step.total, step.before), (key, total, before));
+        let mut decoded = IncrementReader::new(run.bytes());
+        for (key, total, before) in increments {
+            let increment = decoded.next().unwrap();
+            assert_eq!((increment.key, increment.total, increment.before), (key, total, before));
         }
         assert!(decoded.next().is_none());
-        let (mut all, mut batch) = (Steps::new(run.bytes()), Batch::default());
+        let (mut all, mut batch) = (IncrementReader::new(run.bytes()), Batch::default());
         assert!(batch.fill(&mut all));
-        assert!(batch.iter().map(|step| (step.key, step.total, step.before)).eq(steps));
+        assert!(
+            batch.iter().map(|increment| (increment.key, increment.total, increment.before)).eq(increments)
+        );
         assert!(!batch.fill(&mut all));
-        assert!(Steps::new(run.bytes()).are_valid(7));
-        assert!(!Steps::new(run.bytes()).are_valid(6) && !Steps::new(run.bytes()).are_valid(8));
-        assert!(!Steps::new(&run.bytes()[..run.bytes().len() - 1]).are_valid(7));
+        assert!(IncrementReader::new(run.bytes()).are_valid(7));
+        assert!(
+            !IncrementReader::new(run.bytes()).are_valid(6)
+                && !IncrementReader::new(run.bytes()).are_valid(8)
+        );
+        assert!(!IncrementReader::new(&run.bytes()[..run.bytes().len() - 1]).are_valid(7));
     }
 
     #[test]
     fn a_key_cannot_take_more_than_the_previous_one_has() {
-        assert!(Steps::new(&[0, 1, b'a', 2, 2]).are_valid(1));
-        assert!(!Steps::new(&[1, 1, b'a', 2, 2]).are_valid(1));
-        assert!(!Steps::new(&[0, 1, b'a', 2, 2, 2, 0, 2, 2]).are_valid(2));
+        assert!(IncrementReader::new(&[0, 1, b'a', 2, 2]).are_valid(1));
+        assert!(!IncrementReader::new(&[1, 1, b'a', 2, 2]).are_valid(1));
+        assert!(!IncrementReader::new(&[0, 1, b'a', 2, 2, 2, 0, 2, 2]).are_valid(2));
     }
 }
