@@ -69,47 +69,39 @@
 //! - `tests/integration/concurrent.rs`: the result of every documented pair of concurrent commands. `store/tests.rs`: random
 //!   executions of three sites against a specification of counters.
 
-mod change;
-mod commands;
-mod content;
-mod counted;
-mod databases;
-mod expired;
-mod expiries;
+mod blocking;
+mod causal;
+mod collections;
+mod command;
+mod database;
+mod digest;
+mod execute;
+mod format;
 mod frame;
-mod incarnations;
-mod increments;
-mod index;
+mod generic;
 mod keyspace;
-mod lazy_free;
-pub mod lean;
-mod lookups;
-mod name;
 mod number;
-mod object;
-mod order;
-mod output;
-mod scalar;
+pub mod ordered;
+mod protocol;
+mod replay;
 mod script;
-mod slab;
-mod snapshot;
 mod store;
-mod table;
-mod tally;
 #[cfg(test)]
 mod testing;
-mod times;
 mod types;
-mod value;
+mod varint;
 
-pub use commands::{COMMANDS, Command, RESERVED, Wanted, fits, takes, wrong_number};
-pub use commands::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
-pub use databases::DATABASES;
-pub use frame::{FORMAT, Frame, FrameError, HOMES, OLDEST, keys_of, results_of};
-pub use lazy_free::LazyFree;
-pub use lookups::Lookups;
+pub use blocking::Wanted;
+pub use collections::LazyFree;
+pub use command::{COMMANDS, Command, takes, wrong_number};
+pub use database::{DATABASES, RESERVED};
+pub use format::{FORMAT, HOMES, OLDEST};
+pub use frame::{Frame, FrameError, keys_of, results_of};
 pub use number::parse_integer;
-pub use output::{Output, Recording, Replies, Reply, play};
+pub use ordered as lean;
+pub use protocol::{Output, Recording, Replies, Reply, fits, play};
+pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
 pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
-pub use snapshot::{Cursor, LoadedSnapshot};
-pub use store::{Forced, Home, Order, Policy, Receipt, Revisions, Stale, Store};
+pub use store::{
+    Cursor, Forced, Home, LoadedSnapshot, Lookups, Order, Policy, Receipt, Revisions, Stale, Store,
+};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::Keyspace;
-use crate::content::Content;
-use crate::incarnations::Dot;
-use crate::object::Object;
+use super::content::Content;
+use super::object::Object;
+use crate::causal::Dot;
 
 /// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;

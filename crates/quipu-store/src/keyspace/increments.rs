@@ -6,13 +6,13 @@
 use smallvec::SmallVec;
 
 use super::Keyspace;
-use crate::change::{Change, Target};
-use crate::content::{Content, Short};
-use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::increments::{Increment, IncrementWriter};
-use crate::lean;
+use super::content::{Content, Short};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
-use crate::tally::{INCARNATIONS, Packed, Tally};
+use crate::ordered;
+use crate::types::counter::tally::{INCARNATIONS, Packed, Tally};
+use crate::types::{Change, Target};
 
 /// Number of counters with pending increments among which one is searched.
 const LATEST: usize = 1024;
@@ -58,7 +58,7 @@ impl Keyspace {
         let Some(short) = self.table.at_mut(cell) else { return false };
         let Some(Content::Tallies(tallies)) = self.contents.get(short) else { return false };
         let mut tallies: SmallVec<[Packed; 4]> = tallies.iter().copied().chain([tally]).collect();
-        lean::sort_by_key(&mut tallies, Packed::incarnation);
+        ordered::sort_by_key(&mut tallies, Packed::incarnation);
         let new = self.contents.insert_tallies(&tallies);
         self.contents.free(std::mem::replace(short, new));
         true

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Hash;
-use crate::commands::Failure;
+use crate::protocol::Failure;
 
 /// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
 const EVALUATED: usize = 500;

@@ -10,7 +10,9 @@ use super::library::{Function, NOT_LOADING, plain};
 use super::registry::Registry;
 use super::replies::LuaReply;
 use super::{Caller, Gauges};
-use crate::{Command, Output, RESERVED};
+use crate::command::Command;
+use crate::database::RESERVED;
+use crate::protocol::Output;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
 const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";

@@ -8,7 +8,7 @@ use quipu_lua::{Machine, Program, Table, Value};
 use super::flags::Flags;
 use super::registry::Registry;
 use super::{Hash, MEMORY, library};
-use crate::commands::Failure;
+use crate::protocol::Failure;
 
 /// Maximum compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;

@@ -1,8 +1,9 @@
 //! The flags of scripts and functions.
 
 use super::Source;
-use crate::commands::Failure;
-use crate::{Command, Store};
+use crate::command::Command;
+use crate::protocol::Failure;
+use crate::store::Store;
 
 /// The names of the flags, in the order of their bits.
 pub(super) const FLAGS: [&str; 5] =

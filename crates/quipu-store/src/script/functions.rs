@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::engine::Engine;
 use super::flags::{FLAGS, Flags};
 use super::{Hash, SLICE, Script, hash, library};
-use crate::commands::{Failure, RESERVED, fits, is};
-use crate::{Output, Store, lean};
+use crate::database::RESERVED;
+use crate::ordered;
+use crate::protocol::{Failure, Output, fits, is};
+use crate::store::Store;
 
 /// The fields of the reserved key that have libraries begin with this.
 const FIELD: &[u8] = b"\0function ";
@@ -110,7 +112,7 @@ impl Store {
                     Some((name.to_owned(), postcard::from_bytes::<Library>(&value).ok()?))
                 })
                 .collect();
-            lean::sort_by(&mut stored, |(one, _), (other, _)| one.cmp(other));
+            ordered::sort_by(&mut stored, |(one, _), (other, _)| one.cmp(other));
             for (name, library) in stored {
                 libraries.add(name, library);
             }

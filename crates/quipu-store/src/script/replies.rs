@@ -2,7 +2,7 @@
 
 use quipu_lua::{Maker, Table, Text, Value, to_integer};
 
-use crate::Output;
+use crate::protocol::Output;
 
 /// Deepest nesting of a reply.
 const DEEPEST: usize = 500;

@@ -3,7 +3,7 @@
 use quipu_crdt::NodeName;
 
 use super::Store;
-use crate::commands::Failure;
+use crate::protocol::{Failure, Result};
 
 impl Store {
     /// Sets a clock back that was wrong, however small the difference is. Keys that it has hidden too early appear again.
@@ -26,7 +26,7 @@ impl Store {
     }
 
     /// Refuses a site as a home if its clock is wrong.
-    pub(crate) fn check_clock_of(&self, site: &str) -> Result<(), Failure> {
+    pub(crate) fn check_clock_of(&self, site: &str) -> Result {
         if self.wrong_clocks.iter().any(|wrong| wrong.as_str() == site) {
             return Err(Failure::from(format!(
                 "ERR the clock of {site} is wrong or not compared yet, so it cannot become the home: see clock_status in its INFO"

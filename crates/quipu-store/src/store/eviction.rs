@@ -11,10 +11,10 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::{Store, note_watched};
-use crate::commands::RESERVED;
-use crate::expiries::NEVER;
-use crate::keyspace::Measure;
+use super::Store;
+use super::watched::note_watched;
+use crate::database::RESERVED;
+use crate::keyspace::{Measure, NEVER};
 
 /// Number of candidates that are remembered.
 const POOL: usize = 16;
@@ -125,7 +125,7 @@ impl Store {
     }
 
     /// Notes that another site has changed a key, and so uses it.
-    pub(super) fn note_change(&mut self, key: &[u8]) {
+    pub(crate) fn note_change(&mut self, key: &[u8]) {
         note_watched(&mut self.watched, key);
         if self.keys.notes_uses() {
             self.keys.note_use(key);

@@ -8,16 +8,15 @@ use std::borrow::Cow;
 use quipu_crdt::{ReplicaId, VersionVector};
 use serde_bytes::Bytes;
 
-use super::stock::is_stock;
-use super::{Store, borrowed};
-use crate::change::{Change, FreedIncrements, Target};
-use crate::content::Content;
-use crate::expiries::{Expiry, NEVER};
-use crate::frame::TIMED;
-use crate::incarnations::Dot;
+use super::Store;
+use super::sums::borrowed;
+use crate::causal::Dot;
+use crate::format::TIMED;
+use crate::keyspace::{Content, Expiry, NEVER, Object};
 use crate::number::Number;
-use crate::object::Object;
-use crate::types::Fields;
+use crate::types::change::FreedIncrements;
+use crate::types::stock::is_stock;
+use crate::types::{Change, Fields, Target};
 
 /// Time before the last expiry for which the times of changes are kept, in milliseconds.
 const TIMES: u64 = 600_000;
@@ -30,11 +29,11 @@ const TIMEOUT: u64 = 2_000;
 const IN_VAIN: usize = 10;
 
 /// [`FreedIncrements`], owned while the store changes.
-pub(super) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
+pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
 
 /// The keys that were examined for values to remove.
 #[derive(Default)]
-pub(super) struct Examined {
+pub(crate) struct Examined {
     /// The time since which absent sites have received nothing, or 0 if there are none.
     since: u64,
     /// The last place in each list of the keyspace.
@@ -67,7 +66,7 @@ impl Store {
     }
 
     /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes these values at once.
-    pub(super) fn passed(&self, key: &[u8]) -> u64 {
+    pub(crate) fn passed(&self, key: &[u8]) -> u64 {
         if self.format < TIMED || !self.keys.has_passed_expiries() {
             return 0;
         }

@@ -10,15 +10,14 @@ use quipu_crdt::{NodeName, ReplicaId};
 use serde_bytes::Bytes;
 
 use super::patch::Patched;
-use super::{Receipt, Store, Watched, note_watched};
-use crate::change::Change;
-use crate::content::Content;
+use super::watched::{Watched, note_watched};
+use super::{Receipt, Store};
+use crate::causal::{Incarnation, Incarnations};
+use crate::collections::LazyFree;
 use crate::frame::{Frame, FrameError, Header, Parsed, header};
-use crate::incarnations::{Incarnation, Incarnations};
-use crate::keyspace::Keyspace;
-use crate::lazy_free::LazyFree;
-use crate::lean;
-use crate::object::Object;
+use crate::keyspace::{Content, Keyspace, Object};
+use crate::ordered;
+use crate::types::Change;
 
 /// Maximum number of bytes of frames that a store remembers.
 const MAX_KEPT: usize = 1 << 20;
@@ -28,11 +27,11 @@ const MAX_KEPT: usize = 1 << 20;
 pub(crate) struct Recent {
     frames: VecDeque<Frame>,
     size: usize,
-    pub(super) max: usize,
+    pub(crate) max: usize,
     /// For each incarnation, the number up to which flushes have removed its changes.
     removed: Vec<u64>,
     /// True if there is no other site that could flush.
-    pub(super) is_unused: bool,
+    pub(crate) is_unused: bool,
 }
 
 impl Default for Recent {
@@ -54,7 +53,7 @@ impl Recent {
     }
 
     /// Adds the frame that was applied last.
-    pub(super) fn add(&mut self, frame: Frame) {
+    pub(crate) fn add(&mut self, frame: Frame) {
         self.size += frame.bytes.len();
         self.frames.push_back(frame);
         self.limit(self.max);
@@ -174,7 +173,7 @@ impl Store {
     }
 
     /// Returns true if the store can apply a flush with this header: it remembers everything that the author had not seen.
-    pub(super) fn can_flush(&self, incarnation: Incarnation, header: &Header) -> bool {
+    pub(crate) fn can_flush(&self, incarnation: Incarnation, header: &Header) -> bool {
         self.recent.has_all_since(self.seen_at(incarnation, header), &self.incarnations)
     }
 
@@ -222,7 +221,7 @@ impl Store {
 
     /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies everything again that the
     /// author had not `seen`.
-    pub(super) fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
+    pub(crate) fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
         seen.resize(self.incarnations.all_known().len(), 0);
         seen[usize::from(incarnation)] = number;
@@ -241,7 +240,7 @@ impl Store {
         let is_patch = |change: &Change<'_>| matches!(change, Change::Patch { .. });
         let patches = frames.flat_map(|frame| frame.changes.into_iter().filter(is_patch));
         let keys = patches.map(|patch| patch.key().to_vec());
-        lean::collect(keys.map(|key| (key.clone(), self.patched(&key))))
+        ordered::collect(keys.map(|key| (key.clone(), self.patched(&key))))
     }
 
     /// Applies all remembered frames to the empty content. What their authors had seen before these frames is removed, so

@@ -5,12 +5,13 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::Store;
-use crate::change::{Change, SeenSum, Target};
-use crate::content::Content;
-use crate::incarnations::Dot;
+use crate::causal::Dot;
+use crate::keyspace::Content;
 use crate::number::Number;
-use crate::scalar::Scalar;
-use crate::types::{AnyChange, Ids, ScoreChange, SortedSet};
+use crate::types::change::SeenSum;
+use crate::types::string::Scalar;
+use crate::types::zset::ScoreChange;
+use crate::types::{AnyChange, Change, Ids, SortedSet, Target};
 
 /// The sum of several ended incarnations.
 struct Folded {
@@ -27,7 +28,7 @@ impl Store {
     }
 
     /// Prepares for an increment of a counter: folds the increments of earlier incarnations, if there are several parts.
-    pub(super) fn fold(&mut self, at: Target<'_>) {
+    pub(crate) fn fold(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
             None | Some(Content::Tallies([_])) => return,
@@ -48,7 +49,7 @@ impl Store {
     }
 
     /// Does the same for a member of a sorted set.
-    pub(super) fn fold_score(&mut self, key: &[u8], member: &[u8]) {
+    pub(crate) fn fold_score(&mut self, key: &[u8], member: &[u8]) {
         if self.known_by_all.is_empty() {
             return;
         }

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
-use crate::change::Change;
-use crate::databases::key_at;
-use crate::value::CLOCK_BITS;
+use crate::database::key_at;
+use crate::types::Change;
+use crate::types::string::value::CLOCK_BITS;
 use fences::{Doubt, Fences, SERIES};
 
 /// Maximum number of moves that the order of claims can tell apart.
@@ -75,7 +75,7 @@ pub(crate) struct Decisions {
     pub(crate) are_made: bool,
     /// The other sites that are linked.
     #[serde(skip)]
-    pub(super) linked: BTreeSet<String>,
+    pub(crate) linked: BTreeSet<String>,
 }
 
 /// The site at which an operator has forced a move.
@@ -121,7 +121,7 @@ impl Results {
 
 impl Decisions {
     /// Notes a change of homes, a series or a result, which was written in `format`. Returns false for any other change.
-    pub(super) fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
+    pub(crate) fn note(&mut self, change: &Change<'_>, format: u8, me: ReplicaId) -> bool {
         match change {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
             Change::Series { incarnation, from, token } => {
@@ -349,7 +349,7 @@ impl Store {
     }
 
     /// Returns the names of the linked sites.
-    pub(super) fn linked_sites(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn linked_sites(&self) -> impl Iterator<Item = &String> {
         self.decisions.linked.iter()
     }
 
@@ -393,7 +393,7 @@ impl Store {
     }
 
     /// Returns the rank of what is written next under a key: more than 0 if its home decides. The write then has a fencing token.
-    pub(super) fn rank(&mut self, key: &[u8]) -> u64 {
+    pub(crate) fn rank(&mut self, key: &[u8]) -> u64 {
         if !self.decisions.are_made {
             return 0;
         }

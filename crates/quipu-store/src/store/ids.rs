@@ -4,15 +4,14 @@ use quipu_crdt::{NodeName, VersionVector};
 use serde_bytes::Bytes;
 
 use super::Store;
-use crate::change::{Change, Target};
-use crate::content::Content;
-use crate::incarnations::Dot;
+use crate::causal::Dot;
+use crate::keyspace::{Content, Object};
 use crate::number::Number;
-use crate::object::Object;
-use crate::types::{AnyChange, Digest, IdChange};
+use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::{AnyChange, Change, Target};
 
 /// Time for which ids are remembered by default, in milliseconds: a day.
-pub(super) const TIME: u64 = 24 * 60 * 60 * 1000;
+pub(crate) const TIME: u64 = 24 * 60 * 60 * 1000;
 
 impl Store {
     /// Sets the time for which an id counts once, in milliseconds. It is a day by default.

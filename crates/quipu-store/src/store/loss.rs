@@ -1,8 +1,7 @@
 //! Frames that build on something that is lost.
 
 use super::{Receipt, Store};
-use crate::FrameError;
-use crate::frame::Parsed;
+use crate::frame::{FrameError, Parsed};
 
 impl Store {
     /// Applies a frame although something that its author had seen is lost everywhere. The store counts that as known from

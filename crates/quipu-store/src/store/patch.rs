@@ -5,16 +5,17 @@ use std::borrow::Cow;
 use quipu_crdt::{NodeName, ReplicaId};
 use serde_bytes::Bytes;
 
-use super::{Store, borrowed};
-use crate::change::{Base, Change};
-use crate::content::Content;
-use crate::incarnations::Dot;
-use crate::object::Object;
-use crate::scalar::Scalar;
-use crate::value::GAP;
+use super::Store;
+use super::sums::borrowed;
+use crate::causal::Dot;
+use crate::keyspace::{Content, Object};
+use crate::types::Change;
+use crate::types::change::Base;
+use crate::types::string::Scalar;
+use crate::types::string::value::GAP;
 
 /// A value, and the change that made it.
-pub(super) type Patched = ((ReplicaId, u64), Vec<u8>);
+pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
 
 /// The first format with patches.
 const PATCHES: u8 = 5;
@@ -108,7 +109,7 @@ impl Store {
     }
 
     /// Returns the values of a key that no frame has, each with the change that made it.
-    pub(super) fn patched(&self, key: &[u8]) -> Vec<Patched> {
+    pub(crate) fn patched(&self, key: &[u8]) -> Vec<Patched> {
         let patched = self.strings_of(key).flat_map(Scalar::patched);
         patched
             .map(|(dot, value)| ((self.incarnations.id(dot.incarnation()), dot.number()), value.to_vec()))
@@ -116,7 +117,7 @@ impl Store {
     }
 
     /// Sets missing values of a key. An earlier content of this site had them.
-    pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
+    pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let incarnations = &self.incarnations;
         let values = values.into_iter().filter_map(|((incarnation, number), value)| {
@@ -133,7 +134,7 @@ impl Store {
     }
 
     /// Takes over the missing values that an earlier store of this site has.
-    pub(super) fn take_values_of(&mut self, old: &Self) {
+    pub(crate) fn take_values_of(&mut self, old: &Self) {
         for (key, _) in self.missing() {
             self.supply(&key, old.patched(&key));
         }

@@ -9,12 +9,10 @@
 use std::collections::BTreeMap;
 
 use super::Store;
-use crate::change::Change;
-use crate::commands::RESERVED;
-use crate::content::Content;
-use crate::expiries::NEVER;
+use crate::database::RESERVED;
+use crate::keyspace::{Content, NEVER};
 use crate::number::Number;
-use crate::types::Kind;
+use crate::types::{Change, Kind};
 
 /// The bit of a held expiry. Commands accept only expiries below it.
 const HELD: u64 = 1 << 63;
@@ -151,7 +149,7 @@ impl Store {
 
     /// Must be called before a change is applied.
     #[inline]
-    pub(super) fn track_change(&mut self, change: &Change<'_>) {
+    pub(crate) fn track_change(&mut self, change: &Change<'_>) {
         if self.replay.is_on {
             self.note_for_replay(change);
         }
@@ -159,7 +157,7 @@ impl Store {
 
     /// Must be called for an increment of a string that is no [`Change`].
     #[inline]
-    pub(super) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
+    pub(crate) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
         if self.replay.is_on {
             self.note_increment(key, None, &by());
         }

@@ -9,11 +9,8 @@ use std::collections::BTreeSet;
 use quipu_rdb::{put_database, put_expiry, put_library};
 
 use super::Store;
-use crate::commands::RESERVED;
-use crate::content::Content;
-use crate::databases::{Places, key_at};
-use crate::expiries::NEVER;
-use crate::keyspace::Keyspace;
+use crate::database::{Places, RESERVED, key_at};
+use crate::keyspace::{Content, Keyspace, NEVER};
 
 /// The cost of skipping a key that is already written, in bytes of a chunk's limit.
 const SKIPPED: usize = 64;
@@ -77,7 +74,7 @@ impl Store {
 
     /// Must be called before a key changes.
     #[inline]
-    pub(super) fn before_change(&mut self, key: &[u8]) {
+    pub(crate) fn before_change(&mut self, key: &[u8]) {
         if self.save.is_some() {
             self.save_before(key);
         }
@@ -105,7 +102,7 @@ impl Store {
     }
 
     /// Keeps all keys for a save that still needs them.
-    pub(super) fn save_removed(&mut self, keys: Keyspace) {
+    pub(crate) fn save_removed(&mut self, keys: Keyspace) {
         match &mut self.save {
             Some(save) if save.removed.is_none() => save.removed = Some(keys),
             _ => self.keys.lazy_free.add(keys),

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Store;
-use crate::commands::RESERVED;
+use crate::database::RESERVED;
 
 /// The fields of the reserved key that hold revisions begin with this. The time and the name of the changed field follow.
 const REVISION: &[u8] = b"\0revision ";
@@ -48,7 +48,7 @@ impl Revisions {
     fn horizon(&self) -> u64 {
         let mut times: Vec<u64> =
             self.0.values().filter(|one| one.value.is_none()).map(|one| one.time).collect();
-        crate::lean::sort(&mut times);
+        crate::ordered::sort(&mut times);
         times.len().checked_sub(MAX_DELETIONS).map_or(0, |oldest| times[oldest])
     }
 }

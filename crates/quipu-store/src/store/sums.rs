@@ -6,20 +6,20 @@ use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 
 use super::Store;
-use crate::change::{SeenSum, SeenSums, Target};
-use crate::content::Content;
+use crate::keyspace::Content;
 use crate::number::Number;
-use crate::scalar::Scalar;
-use crate::tally::Packed;
-use crate::types::Fields;
+use crate::types::change::{SeenSum, SeenSums};
+use crate::types::counter::tally::Packed;
+use crate::types::string::Scalar;
+use crate::types::{Fields, Target};
 
 /// [`SeenSums`], owned while the store changes.
-pub(super) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
+pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 
 impl Store {
     /// Returns the increments of other incarnations in the string and all fields of a key, which is to be removed. Of several sums of one
     /// incarnation, the latest is the first. Those in a sorted set are removed at once.
-    pub(super) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
+    pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_scores(key);
         match self.keys.content(key) {
             None | Some(Content::Set(_) | Content::SortedSet(_) | Content::List(_)) => Vec::new(),
@@ -56,7 +56,7 @@ impl Store {
     }
 
     /// Returns the increments of other incarnations in a field of a hash.
-    pub(super) fn increments_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
+    pub(crate) fn increments_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
         let (content, at) = (self.keys.content(key), Target::field(key, field));
         let expired = content.and_then(Content::object).and_then(|object| object.expired.as_ref());
         let scalars = content.and_then(|content| content.counter_at(&at)).into_iter();
@@ -65,11 +65,11 @@ impl Store {
         sums.map(|sum| (None, self.named(sum))).collect()
     }
 
-    pub(super) fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
+    pub(crate) fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
         SeenSum { incarnation: self.incarnations.id(incarnation), total }
     }
 }
 
-pub(super) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
+pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
     sums.iter().map(|(field, sum)| (field.as_deref().map(Bytes::new), sum.clone())).collect()
 }

@@ -1,13 +1,12 @@
 //! Keys whose changes somebody has to know: for `WATCH` they are counted, for `CLIENT TRACKING` reported, and for clients that wait
 //! for elements listed.
 
-mod compare;
 mod readers;
 
 use std::collections::BTreeMap;
 
 use super::Store;
-use crate::RESERVED;
+use crate::database::RESERVED;
 use readers::Readers;
 pub use readers::Stale;
 
@@ -29,7 +28,7 @@ pub(crate) struct Watched {
 impl Watched {
     /// Returns true if nobody has to know of changes.
     #[inline]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.counts.is_empty() && !self.readers.is_on()
     }
 

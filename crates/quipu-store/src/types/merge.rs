@@ -5,13 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_bytes::Bytes;
 
-use super::chunk::Spot;
-use super::{
-    AnyPart, AnySnapshot, Fields, Ids, Kind, List, Members, Part, Parts, Sequence, Shares, SortedSet, Stream,
-};
-use crate::incarnations::{Author, Dot, Incarnations, Sides};
-use crate::lean;
-use crate::scalar::Scalar;
+use super::counter::ids::Ids;
+use super::hash::Fields;
+use super::hll::Shares;
+use super::list::List;
+use super::parts::Parts;
+use super::set::Members;
+use super::stream::Stream;
+use super::string::Scalar;
+use super::zset::SortedSet;
+use super::{AnyPart, AnySnapshot, Kind, Part};
+use crate::causal::{Author, Dot, Incarnations, Sides};
+use crate::collections::Sequence;
+use crate::collections::chunk::Spot;
+use crate::ordered;
 
 /// The fields of a hash, or the members of a sorted set.
 type Scalars<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
@@ -24,7 +31,7 @@ impl Parts {
         sides: &Sides,
         (incarnations, seed): (&Incarnations, u64),
     ) -> Self {
-        let kinds: BTreeSet<Kind> = lean::collect(self.iter().chain(other.iter()).map(AnyPart::kind));
+        let kinds: BTreeSet<Kind> = ordered::collect(self.iter().chain(other.iter()).map(AnyPart::kind));
         let (mut all, same) = (Self::default(), |dot: Dot| dot);
         for kind in kinds {
             match kind {

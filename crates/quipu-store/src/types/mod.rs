@@ -4,50 +4,40 @@
 //! its form in snapshots. The list below makes everything else from that. A key has a part for each type that two sites
 //! concurrently gave it.
 //!
-//! Strings and counters are [scalars](crate::scalar), which every key can have without further memory.
+//! Strings and counters are [scalars](crate::types::string), which every key can have without further memory.
 
-mod block;
-mod chunk;
-mod chunks;
-mod either;
-mod hash;
-mod id;
-mod ids;
-mod list;
+pub(crate) mod change;
+pub(crate) mod counter;
+pub(crate) mod hash;
+pub(crate) mod hll;
+pub(crate) mod list;
 mod merge;
 mod parts;
-mod position;
-mod scores;
-mod sequence;
-mod set;
-mod sketch;
-mod stream;
+pub(crate) mod set;
+pub(crate) mod stock;
+pub(crate) mod stream;
+pub(crate) mod string;
 #[cfg(test)]
 mod tests;
+pub(crate) mod zset;
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Store;
-use crate::change::FieldSum;
-use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::lazy_free::LARGE;
-pub(crate) use block::{BYTES, Block, ENTRIES, Entry, Origin, Packed, take};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::lazy_free::LARGE;
+use crate::store::Store;
+use change::FieldSum;
+pub(crate) use change::{Change, Target};
+pub(crate) use counter::ids::Ids;
 pub(crate) use hash::Fields;
-pub(crate) use id::{Arrival, Id, site_mark};
-pub(crate) use ids::{Digest, IdChange, Ids};
-pub(crate) use list::{List, ListChange};
+pub(crate) use hll::Shares;
+pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
-pub(crate) use position::{Position, Step, mark_of};
-pub(crate) use scores::{ScoreChange, SortedSet};
-pub(crate) use sequence::Sequence;
 pub(crate) use set::Members;
-pub(crate) use sketch::{Shares, Sketch, sketch_of};
-pub(crate) use stream::{
-    Entry as StreamEntry, Group, GroupChange, Pending, PlainStream, Progress, STREAM_NODE, Stream,
-    StreamChange,
-};
+pub(crate) use stream::{Entry as StreamEntry, Stream};
+pub(crate) use zset::SortedSet;
 
 // The types, their content, and the names that `TYPE` replies with. Readers see the first type that has a value. Frames
 // and snapshots contain the place of a type in this list, so a new type goes to the end.
@@ -65,9 +55,6 @@ parts::types! {
 
 /// Estimated size of a key, a field or a member in memory, without its name and its value, in bytes.
 pub(crate) const ENTRY: usize = 40;
-
-/// Estimated size of the same in a snapshot of the store, in bytes.
-pub(crate) const COPIED: usize = 16;
 
 /// Returns the estimated size of `len` entries, from the sizes of some of them.
 fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
@@ -220,6 +207,6 @@ pub(crate) trait Part {
     fn dump(&self, incarnations: &Incarnations) -> String;
 }
 
-/// The changes of a type whose changes all have a [kind](crate::change::Change) of their own.
+/// The changes of a type whose changes all have a [kind](crate::types::change::Change) of their own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum NoChange {}

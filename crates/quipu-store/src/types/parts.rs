@@ -2,8 +2,9 @@
 
 use smallvec::SmallVec;
 
-use super::{AnyPart, Dot, Kind, Part};
-use crate::lazy_free::LazyFree;
+use super::{AnyPart, Kind, Part};
+use crate::causal::Dot;
+use crate::collections::LazyFree;
 
 /// A type in the list.
 pub(crate) trait Typed: Part + Sized + 'static {

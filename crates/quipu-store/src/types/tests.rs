@@ -10,10 +10,11 @@ use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{AnyChange, COPIED, ENTRY, Part};
-use crate::change::{Change, FieldSum};
-use crate::incarnations::{Author, Dot, Incarnations};
-use crate::slab::Slab;
+use super::change::{Change, FieldSum};
+use super::{AnyChange, ENTRY, Part};
+use crate::causal::{Author, Dot, Incarnations};
+use crate::collections::Slab;
+use crate::collections::block::COPIED;
 use crate::testing::{say, store};
 use crate::{Cursor, Receipt, Reply, Store};
 

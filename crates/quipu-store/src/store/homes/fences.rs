@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use super::{EPOCHS, Store};
-use crate::change::Change;
-use crate::content::Content;
-use crate::incarnations::Dot;
+use super::EPOCHS;
+use crate::causal::Dot;
+use crate::keyspace::Content;
+use crate::store::Store;
+use crate::types::Change;
 
 /// The first format with series.
-pub(super) const SERIES: u8 = 6;
+pub(crate) const SERIES: u8 = 6;
 
 /// The bits of a token below the epoch. The reply is a signed integer.
 const POSITION_BITS: u32 = 50;
@@ -46,11 +47,11 @@ const UNKNOWN_SERIES: u64 = 16;
 
 /// The series of all homes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Fences {
+pub(crate) struct Fences {
     /// The series of each incarnation, in order: the number of the first change, and its token.
     series: BTreeMap<ReplicaId, Vec<(u64, u64)>>,
     /// The highest epoch that was written in format 5.
-    pub(super) old_epoch: u64,
+    pub(crate) old_epoch: u64,
     #[serde(skip)]
     doubt: Doubt,
     /// True from a restore until the next series.
@@ -60,7 +61,7 @@ pub(super) struct Fences {
 
 /// The reason for which the next token of this store could be too low.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Doubt {
+pub(crate) enum Doubt {
     None,
     /// A home has moved, and all its tokens are known.
     Moved,
@@ -72,23 +73,23 @@ pub(super) enum Doubt {
 }
 
 impl Fences {
-    pub(super) fn doubt(&mut self, doubt: Doubt) {
+    pub(crate) fn doubt(&mut self, doubt: Doubt) {
         self.doubt = self.doubt.max(doubt);
     }
 
     /// Notes a series of an earlier incarnation of this site. It was above the series that this site could not know of.
-    pub(super) fn inherit(&mut self) {
+    pub(crate) fn inherit(&mut self) {
         self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
     }
 
-    pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
+    pub(crate) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
         let series = self.series.entry(incarnation).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {
             series.push((from, token));
         }
     }
 
-    pub(super) fn merge(&mut self, other: Self) {
+    pub(crate) fn merge(&mut self, other: Self) {
         self.old_epoch = self.old_epoch.max(other.old_epoch);
         for (incarnation, series) in other.series {
             for (from, token) in series {
@@ -132,7 +133,7 @@ impl Store {
     }
 
     /// Begins a series, unless the present one is certainly above all others.
-    pub(super) fn prepare_fence(&mut self) {
+    pub(crate) fn prepare_fence(&mut self) {
         if self.decisions.fences.doubt == Doubt::None || self.format < SERIES {
             return;
         }

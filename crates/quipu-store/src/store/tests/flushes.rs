@@ -1,7 +1,7 @@
 //! `FLUSHALL` as one change.
 
 use super::{call, pair, pass};
-use crate::store::RESERVED;
+use crate::database::RESERVED;
 use crate::{Receipt, Reply};
 
 #[test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::{say, store};
 
 /// Returns a random command on a counter whose increments have ids.
-pub(super) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
+pub(crate) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
     let id = rng.u8(..4);
     match rng.u8(..12) {
         0 => format!("DEL {key}"),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::Store;
-use crate::commands::RESERVED;
+use crate::database::RESERVED;
+use crate::store::Store;
 
 /// The keys whose next change is reported, with the clients that have read them.
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub struct Stale {
 impl Readers {
     /// Notes a change of a key.
     #[inline]
-    pub(super) fn note(&mut self, key: &[u8]) {
+    pub(crate) fn note(&mut self, key: &[u8]) {
         if self.is_on {
             self.report(key);
         }
@@ -66,7 +66,7 @@ impl Readers {
         }
     }
 
-    pub(super) const fn is_on(&self) -> bool {
+    pub(crate) const fn is_on(&self) -> bool {
         self.is_on
     }
 }

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
+use super::groups::Group;
+use super::id::{Added, Id};
 use super::id_set::IdSet;
-use super::{Group, Stream, first_write};
-use crate::incarnations::{Dot, Incarnation};
-use crate::types::Sequence;
-use crate::types::chunk::{Element, Write};
-use crate::types::id::{Added, Id};
+use super::{Stream, first_write};
+use crate::causal::{Dot, Incarnation};
+use crate::collections::Sequence;
+use crate::collections::chunk::{Element, Write};
 
 /// Maximum number of entries that are walked to find the lag of a group. A stream whose groups keep up therefore needs no index.
 const MAX_WALKED: usize = 64;

@@ -5,10 +5,11 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::{Group, Stream};
-use crate::incarnations::Dot;
-use crate::types::Sequence;
-use crate::types::id::{Arrival, Id};
+use super::Stream;
+use super::groups::Group;
+use super::id::{Arrival, Id};
+use crate::causal::Dot;
+use crate::collections::Sequence;
 
 /// A part of a stream in a snapshot of the store.
 #[derive(Serialize, Deserialize)]

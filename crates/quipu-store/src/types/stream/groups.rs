@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
+use super::id::{Added, Arrival, Id};
 use super::pending::PendingList;
 use super::{Stream, first_write};
-use crate::incarnations::{Author, Dot, Incarnation, Incarnations};
-use crate::lean;
-use crate::types::chunk::Element;
-use crate::types::id::{Added, Arrival, Id};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::chunk::Element;
+use crate::ordered;
 
 /// Entries by which the place of a group advances with a delivery of another site at most, besides the delivered ones.
 const STEPS: usize = 16;
@@ -187,7 +187,7 @@ impl Group {
             .numbers
             .iter()
             .filter_map(|(incarnation, number)| Some((incarnations.find(*incarnation)?, *number)));
-        let numbers: BTreeMap<Incarnation, u64> = lean::collect(numbers);
+        let numbers: BTreeMap<Incarnation, u64> = ordered::collect(numbers);
         for incarnation in (0..incarnations.all_known().len())
             .filter_map(|incarnation| Incarnation::try_from(incarnation).ok())
         {

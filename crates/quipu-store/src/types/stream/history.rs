@@ -1,8 +1,9 @@
 //! The number of entries that a group has read and that it lacks, as Redis 7 counts them. It is only known while no entry was removed
 //! beyond the group's place.
 
-use super::{Group, Stream};
-use crate::types::id::Id;
+use super::Stream;
+use super::groups::Group;
+use super::id::Id;
 
 impl Stream {
     /// Returns the lowest id.

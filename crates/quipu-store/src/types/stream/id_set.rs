@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use crate::incarnations::Incarnation;
-use crate::increments::{read, write};
-use crate::types::Sequence;
-use crate::types::chunk::{Element, Spot, Write};
-use crate::types::id::Id;
+use super::id::Id;
+use crate::causal::Incarnation;
+use crate::collections::Sequence;
+use crate::collections::chunk::{Element, Spot, Write};
+use crate::varint::{read, write};
 
 /// A set of ids.
 #[derive(Clone, Default)]

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use serde_bytes::Bytes;
 
+use super::Stream;
+use super::groups::{Group, Groups};
+use super::id::Arrival;
 use super::pending::PendingList;
-use super::{Group, Groups, Stream};
-use crate::incarnations::{Dot, Sides};
-use crate::lean;
-use crate::types::chunk::Write;
-use crate::types::id::Arrival;
+use crate::causal::{Dot, Sides};
+use crate::collections::chunk::Write;
+use crate::ordered;
 
 impl Stream {
     /// Adds the changes of another store. Its new entries arrive now, in the order in which they arrived there.
@@ -20,7 +21,7 @@ impl Stream {
         let is_new = |write: &Write<'_>| !sides.ours.has(write.dot);
         let new = other.entries.elements(0).filter(|entry| entry.writes().any(|write| is_new(&write)));
         let mut new: Vec<_> = new.map(|entry| (other.arrival_of(entry.position()), entry)).collect();
-        lean::sort_by_key(&mut new, |(place, _)| *place);
+        ordered::sort_by_key(&mut new, |(place, _)| *place);
         for (_, entry) in new {
             for write in entry.writes().filter(is_new) {
                 let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();

@@ -2,7 +2,7 @@
 
 use serde_bytes::Bytes;
 
-use crate::increments::{read, write};
+use crate::varint::{read, write};
 
 /// Maximum number of lists of names in a stream, and most bytes of one. Entries with others contain their names.
 const MAX_NAMES: usize = 64;

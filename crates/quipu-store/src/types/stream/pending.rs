@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
+use super::id::{Added, Id};
 use super::id_set::IdSet;
-use crate::incarnations::{Author, Dot};
-use crate::increments::write;
-use crate::types::chunk::{Element, Write};
-use crate::types::id::{Added, Id};
-use crate::types::{Sequence, take};
+use crate::causal::{Author, Dot};
+use crate::collections::Sequence;
+use crate::collections::block::take;
+use crate::collections::chunk::{Element, Write};
+use crate::varint::write;
 
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq)]

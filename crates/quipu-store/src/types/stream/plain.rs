@@ -2,8 +2,10 @@
 
 use serde_bytes::Bytes;
 
-use super::{Arrival, Entry, Group, GroupChange, Id, Progress, Stream};
-use crate::Store;
+use super::groups::{Group, GroupChange, Progress};
+use super::id::{Arrival, Id};
+use super::{Entry, Stream};
+use crate::store::Store;
 
 pub(crate) struct PlainStream<'a> {
     /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use super::super::block::{BYTES, ENTRIES};
+use crate::collections::block::{BYTES, ENTRIES};
 use crate::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store};
 
 const SITES: usize = 3;

@@ -1,0 +1,449 @@
+//! The incarnations of sites, and the changes that each incarnation had seen.
+//!
+//! A **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
+//! an incarnation is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+
+use quipu_crdt::{Dot as WireDot, Lattice, NodeName, ReplicaId, VersionVector};
+use serde::{Deserialize, Serialize};
+
+use super::times::Times;
+use crate::ordered;
+
+/// Index of an incarnation in this store.
+pub(crate) type Incarnation = u16;
+
+/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an earlier [position](Incarnations::position).
+const LOST: u64 = 1 << 24;
+
+/// Minimum time between two computations of what all members have seen, in milliseconds.
+const SETTLE_EVERY: u64 = 1000;
+
+/// The time within which a forgotten site can return and still remove what it had seen, in milliseconds.
+const RETURNS_WITHIN: u64 = 30 * 24 * 60 * 60 * 1000;
+
+const NUMBER_BITS: u32 = 48;
+const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
+
+/// The id of a change: its incarnation and its number there, in one argument.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Dot(NonZeroU64);
+
+impl Dot {
+    pub(crate) const MIN: Self = Self(NonZeroU64::MIN);
+    pub(crate) const MAX: Self = Self(NonZeroU64::MAX);
+
+    /// The number of a counter's increments until the frame is sealed and they get their real one.
+    pub(crate) const PENDING: u64 = NUMBER_MASK;
+
+    pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
+        let arg = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
+        Self(NonZeroU64::new(arg).expect("changes are numbered from 1"))
+    }
+
+    pub(crate) const fn incarnation(self) -> Incarnation {
+        (self.0.get() >> NUMBER_BITS) as Incarnation
+    }
+
+    pub(crate) const fn number(self) -> u64 {
+        self.0.get() & NUMBER_MASK
+    }
+
+    pub(crate) const fn to_bytes(self) -> [u8; 8] {
+        self.0.get().to_le_bytes()
+    }
+
+    /// Returns the dot that [`Dot::to_bytes`] encoded.
+    pub(crate) fn from_bytes(bytes: [u8; 8]) -> Self {
+        Self(NonZeroU64::new(u64::from_le_bytes(bytes)).expect("the bytes are those of a dot"))
+    }
+}
+
+/// The id of a change, and the latest change of each incarnation that its author had seen.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Author<'a> {
+    pub(crate) dot: Dot,
+    pub(crate) seen: &'a [u64],
+}
+
+impl Author<'_> {
+    /// Returns true if the author had seen a change. Authors have seen all their own earlier changes.
+    pub(crate) fn has_seen(&self, dot: Dot) -> bool {
+        dot.incarnation() == self.dot.incarnation() || dot.number() <= self.seen_of(dot.incarnation())
+    }
+
+    /// Returns true if the author had seen all known changes.
+    pub(crate) fn has_seen_all(&self, incarnations: &Incarnations) -> bool {
+        (0..).zip(incarnations.all_known()).all(|(incarnation, known)| {
+            incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
+        })
+    }
+
+    pub(crate) fn seen_of(&self, incarnation: Incarnation) -> u64 {
+        self.seen.get(usize::from(incarnation)).copied().unwrap_or(0)
+    }
+}
+
+/// All known incarnations. For each one: its latest known change, and the changes of others that its latest frame had seen.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Incarnations {
+    ids: Vec<ReplicaId>,
+    #[serde(skip)]
+    index: BTreeMap<ReplicaId, Incarnation>,
+    known: Vec<u64>,
+    seen: Vec<Vec<u64>>,
+    /// For each incarnation, the latest change that all later incarnations of its site had seen at their beginning.
+    inherited: Vec<u64>,
+    /// The times of changes since format 5. Snapshots contain them separately.
+    #[serde(skip)]
+    times: Times,
+    #[serde(skip)]
+    settled: Settled,
+}
+
+/// The changes that all other sites had seen in their latest frames. Whatever arrives later from anybody has seen them, too.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Settled {
+    /// True if there are no others.
+    is_alone: bool,
+    /// The number of the latest one of each incarnation.
+    row: Vec<u64>,
+    /// How often this has changed.
+    number: u64,
+    /// The time and the number of other members when it was computed.
+    time: u64,
+    members: Option<usize>,
+}
+
+impl Settled {
+    pub(crate) const fn is_all(&self) -> bool {
+        self.is_alone
+    }
+
+    pub(crate) const fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub(crate) fn has(&self, dot: Dot) -> bool {
+        self.is_alone
+            || self.row.get(usize::from(dot.incarnation())).is_some_and(|number| dot.number() <= *number)
+    }
+}
+
+impl Incarnations {
+    /// Creates the incarnations of a store that writes as `me`, which gets index 0.
+    pub(crate) fn new(me: ReplicaId) -> Self {
+        let mut incarnations = Self {
+            ids: Vec::new(),
+            index: BTreeMap::new(),
+            known: Vec::new(),
+            seen: Vec::new(),
+            inherited: Vec::new(),
+            times: Times::default(),
+            settled: Settled::default(),
+        };
+        incarnations.index_of(me);
+        incarnations
+    }
+
+    /// Restores the incarnations from a snapshot. Returns `None` if the snapshot is invalid.
+    pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
+        snapshot.times = times;
+        snapshot.index = ordered::collect(snapshot.ids.iter().copied().zip(0..));
+        let count = snapshot.ids.len();
+        let sound = snapshot.index.len() == count
+            && count < usize::from(Incarnation::MAX)
+            && snapshot.known.len() == count
+            && snapshot.known.iter().all(|number| *number < Dot::PENDING)
+            && snapshot.seen.len() == count
+            && snapshot.inherited.len() == count
+            && snapshot.seen.iter().all(|row| row.len() <= count);
+        sound.then_some(snapshot)
+    }
+
+    pub(crate) const fn times(&self) -> &Times {
+        &self.times
+    }
+
+    /// Returns the time of a change, rounded down, or 0 if it was made in format 4.
+    pub(crate) fn time(&self, dot: Dot) -> u64 {
+        self.times.of(dot)
+    }
+
+    /// Returns a time after which no change was made, as far as their rounded times show.
+    pub(crate) const fn latest_time(&self) -> u64 {
+        self.times.latest()
+    }
+
+    /// Records that the changes of an incarnation from `first` on were made at a time or later.
+    pub(crate) fn note_time(&mut self, incarnation: Incarnation, first: u64, time: u64) {
+        self.times.note(incarnation, first, time);
+    }
+
+    /// Forgets what distinguishes changes made before `time`.
+    pub(crate) fn forget_times(&mut self, time: u64) {
+        self.times.forget(time);
+    }
+
+    pub(crate) fn ids(&self) -> &[ReplicaId] {
+        &self.ids
+    }
+
+    pub(crate) fn id(&self, incarnation: Incarnation) -> ReplicaId {
+        self.ids[usize::from(incarnation)]
+    }
+
+    /// Returns the index of an incarnation, and adds the incarnation if it is new.
+    pub(crate) fn index_of(&mut self, id: ReplicaId) -> Incarnation {
+        if let Some(index) = self.index.get(&id) {
+            return *index;
+        }
+        let index = Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 lives");
+        self.ids.push(id);
+        self.index.insert(id, index);
+        self.known.push(0);
+        self.seen.push(Vec::new());
+        self.inherited.push(u64::MAX);
+        // Nobody knows yet what it has seen.
+        self.settled = Settled { number: self.settled.number + 1, ..Settled::default() };
+        index
+    }
+
+    pub(crate) fn find(&self, id: ReplicaId) -> Option<Incarnation> {
+        self.index.get(&id).copied()
+    }
+
+    /// Returns the dot of a change, if it is known. A sum of unknown increments can only come from damaged bytes, and no removal
+    /// could have seen it.
+    pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
+        let incarnation =
+            self.find(incarnation).filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
+        Some(Dot::new(incarnation, number))
+    }
+
+    /// Returns true if those of these incarnations that are new can be added, and a snapshot can be restored afterwards.
+    pub(crate) fn has_room_for(&self, ids: &[ReplicaId]) -> bool {
+        let fits = |new: usize| self.ids.len() + new < usize::from(Incarnation::MAX);
+        fits(ids.len()) || fits(ids.iter().filter(|id| self.find(**id).is_none()).count())
+    }
+
+    /// Returns the number of changes that this store knows when it applies one: each later one has a higher number. This depends only
+    /// on the order in the site's log.
+    pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
+        self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
+    }
+
+    /// Returns the number of an incarnation's latest known change.
+    pub(crate) fn known(&self, incarnation: Incarnation) -> u64 {
+        self.known[usize::from(incarnation)]
+    }
+
+    pub(crate) fn set_known(&mut self, incarnation: Incarnation, number: u64) {
+        self.known[usize::from(incarnation)] = number;
+    }
+
+    /// Returns the number of each incarnation's latest known change, by index.
+    pub(crate) fn all_known(&self) -> &[u64] {
+        &self.known
+    }
+
+    /// Returns the number of each incarnation's latest change that `incarnation` had seen in its latest frame, by index.
+    pub(crate) fn seen_by(&self, incarnation: Incarnation) -> &[u64] {
+        &self.seen[usize::from(incarnation)]
+    }
+
+    /// Records that `by` has seen the changes of `incarnation` up to `number`.
+    pub(crate) fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
+        let row = &mut self.seen[usize::from(by)];
+        let at = usize::from(incarnation);
+        if row.len() <= at {
+            row.resize(at + 1, 0);
+        }
+        row[at] = row[at].max(number);
+    }
+
+    /// Records the first frame of an incarnation: what it has seen of the other incarnations of its site.
+    pub(crate) fn begin(&mut self, incarnation: Incarnation) {
+        for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
+            if other == incarnation || self.known(other) == 0 || !self.are_of_one_site(incarnation, other) {
+                continue;
+            }
+            let seen = self.seen_of(incarnation, other);
+            let inherited = &mut self.inherited[usize::from(other)];
+            *inherited = seen.min(*inherited);
+            if seen == 0 {
+                // Two snapshots of the site ran at the same time.
+                self.inherited[usize::from(incarnation)] = 0;
+            }
+        }
+    }
+
+    pub(crate) fn are_of_one_site(&self, one: Incarnation, other: Incarnation) -> bool {
+        self.id(one).node == self.id(other).node
+    }
+
+    /// Returns true if all later incarnations of the change's site had seen it from their beginning.
+    pub(crate) fn is_inherited(&self, dot: Dot) -> bool {
+        dot.number() <= self.inherited[usize::from(dot.incarnation())]
+    }
+
+    /// Returns the number of a change among those of all incarnations of its site. It grows with each change, also after a restart.
+    /// `me` is the incarnation as which the store writes.
+    pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
+        let incarnation = dot.incarnation();
+        let seen = if incarnation == me { self.all_known() } else { self.seen_by(incarnation) };
+        let earlier = (0..).zip(seen).filter(|(other, seen)| {
+            *other != incarnation && **seen > 0 && self.are_of_one_site(incarnation, *other)
+        });
+        earlier.map(|(_, seen)| seen + LOST).sum::<u64>() + dot.number()
+    }
+
+    /// Returns the number of the latest change of `other` that `incarnation` has seen in its latest frame.
+    pub(crate) fn seen_of(&self, incarnation: Incarnation, other: Incarnation) -> u64 {
+        self.seen_by(incarnation).get(usize::from(other)).copied().unwrap_or(0)
+    }
+
+    /// Returns the latest known change of each other incarnation, if `by` had not seen it in its latest frame.
+    pub(crate) fn news_for(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
+        let row = self.seen_by(by);
+        let entries = self.known.iter().enumerate();
+        let newer = entries
+            .filter(|(at, known)| *at != usize::from(by) && **known > row.get(*at).copied().unwrap_or(0));
+        newer.map(|(at, known)| (self.ids[at], *known)).collect()
+    }
+
+    /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were forgotten less than a
+    /// month ago, because they can return. Changes are left out if a clock has not reached their time: its site could still
+    /// set an expiry that hides a part of them.
+    pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], now: u64) {
+        let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
+        if is_recent && self.settled.members == Some(others.len()) {
+            return;
+        }
+        let clock = |by: Incarnation| self.clock(by);
+        let mut incarnations: BTreeMap<NodeName, Vec<Incarnation>> =
+            ordered::collect(others.iter().map(|name| (*name, Vec::new())));
+        for (incarnation, id) in (0..).zip(&self.ids) {
+            if incarnations.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
+                incarnations.entry(id.node).or_default().push(incarnation);
+            }
+        }
+        incarnations.remove(&self.id(me).node);
+        let of_all = |of: &dyn Fn(Incarnation) -> u64| {
+            let sites = incarnations.values().map(|incarnations| {
+                incarnations.iter().map(|incarnation| of(*incarnation)).max().unwrap_or(0)
+            });
+            sites.min().unwrap_or(u64::MAX)
+        };
+        let time = of_all(&clock).min(now);
+        let seen = |by: Incarnation, incarnation: Incarnation| {
+            if by == incarnation { self.known(incarnation) } else { self.seen_of(by, incarnation) }
+        };
+        let least = |incarnation: Incarnation| {
+            of_all(&|by| seen(by, incarnation)).min(self.times.last_before(incarnation, time))
+        };
+        let row: Vec<u64> = (0..).zip(&self.ids).map(|(incarnation, _)| least(incarnation)).collect();
+        let number = self.settled.number + u64::from(row != self.settled.row);
+        let is_alone = incarnations.is_empty();
+        self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
+    }
+
+    /// Returns true if a site that is no member was forgotten less than a month ago.
+    pub(crate) fn others_may_return(&self, me: Incarnation, members: &[NodeName], now: u64) -> bool {
+        let incarnations = (0..).zip(&self.ids).filter(|(_, id)| id.node != self.id(me).node);
+        let mut strangers = incarnations.filter(|(_, id)| !members.contains(&id.node));
+        strangers.any(|(incarnation, _)| self.clock(incarnation) + RETURNS_WITHIN > now)
+    }
+
+    /// Returns the time of an incarnation's latest known change.
+    pub(crate) fn clock(&self, incarnation: Incarnation) -> u64 {
+        self.times.of(Dot::new(incarnation, self.known(incarnation).max(1)))
+    }
+
+    pub(crate) const fn settled(&self) -> &Settled {
+        &self.settled
+    }
+
+    /// Returns the version vector of all known changes.
+    pub(crate) fn version(&self) -> VersionVector {
+        self.version_of(|_| true)
+    }
+
+    /// Returns the latest known change of each incarnation, unless another incarnation had seen it in its latest frame.
+    pub(crate) fn frontier(&self) -> VersionVector {
+        let is_seen = |at: usize| {
+            let others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
+            others.into_iter().any(|(_, row)| row.get(at).is_some_and(|seen| *seen >= self.known[at]))
+        };
+        self.version_of(|at| !is_seen(at))
+    }
+
+    fn version_of(&self, is_wanted: impl Fn(usize) -> bool) -> VersionVector {
+        let mut version = VersionVector::default();
+        for (at, (id, known)) in self.ids.iter().zip(&self.known).enumerate() {
+            if let Some(number) = NonZeroU64::new(*known).filter(|_| is_wanted(at)) {
+                version.join(&VersionVector::up_to(WireDot::new(*id, number)));
+            }
+        }
+        version
+    }
+}
+
+/// The changes that one of the two stores knows, by the index of their incarnation in the merged store.
+#[derive(Clone, Debug)]
+pub(crate) struct Known(Vec<u64>);
+
+impl Known {
+    /// Returns the number of an incarnation's latest known change.
+    pub(crate) fn of(&self, incarnation: Incarnation) -> u64 {
+        self.0.get(usize::from(incarnation)).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn has(&self, dot: Dot) -> bool {
+        dot.number() <= self.of(dot.incarnation())
+    }
+}
+
+/// The changes that each store knows. A store that knows a change and lacks its entry has removed the entry.
+#[derive(Clone, Debug)]
+pub(crate) struct Sides {
+    pub(crate) ours: Known,
+    pub(crate) theirs: Known,
+}
+
+impl Sides {
+    /// Returns the entries that both stores have, and those of one store that the other one does not know. `dot` identifies them.
+    pub(crate) fn merge<T: Clone>(&self, ours: &[T], theirs: &[T], dot: impl Fn(&T) -> Dot) -> Vec<T> {
+        let is_kept =
+            |one: &&T| !self.theirs.has(dot(one)) || theirs.iter().any(|other| dot(other) == dot(one));
+        let new = theirs.iter().filter(|one| !self.ours.has(dot(one)));
+        ours.iter().filter(is_kept).chain(new).cloned().collect()
+    }
+}
+
+impl Incarnations {
+    /// Adds what another store knows. Returns `None`, and changes nothing, if there would be too many incarnations.
+    pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
+        if !self.has_room_for(&other.ids) {
+            return None;
+        }
+        let names: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
+        let (ours, mut theirs) = (self.known.clone(), vec![0; self.ids.len()]);
+        for (there, here) in (0..).zip(&names) {
+            let at = usize::from(*here);
+            theirs[at] = other.known(there);
+            self.inherited[at] = self.inherited[at].min(other.inherited[usize::from(there)]);
+            for (incarnation, number) in names.iter().zip(other.seen_by(there)) {
+                self.note_seen(*here, *incarnation, *number);
+            }
+            if theirs[at] > ours[at] {
+                self.known[at] = theirs[at];
+                self.times.copy_row(*here, &other.times, there);
+            }
+        }
+        self.settled = Settled { number: self.settled.number + 1, ..Settled::default() };
+        Some(Sides { ours: Known(ours), theirs: Known(theirs) })
+    }
+}

@@ -1,0 +1,12 @@
+//! Who made a change, when, and what its author had seen.
+//!
+//! - `incarnations.rs`: the starts of all sites, the ids of their changes, and what each had seen.
+//! - `times.rs`: the times at which changes were made.
+//!
+//! Imports: `ordered`.
+
+mod incarnations;
+mod times;
+
+pub(crate) use incarnations::{Author, Dot, Incarnation, Incarnations, Known, Settled, Sides};
+pub(crate) use times::{Times, interval};

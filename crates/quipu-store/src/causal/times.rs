@@ -1,0 +1,110 @@
+//! The times at which changes were made.
+//!
+//! Each frame has its author's clock. A time for each value would take much memory, so a store keeps a list for each incarnation: the
+//! first change of each interval. All sites compute the same lists from the same frames.
+
+use serde::{Deserialize, Serialize};
+
+use super::incarnations::{Dot, Incarnation};
+
+/// Length of an interval, in milliseconds. A change counts as made at the beginning of its interval. While another site is
+/// away, a list grows by at most 16 bytes in each interval.
+const INTERVAL: u64 = 200;
+
+/// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Times {
+    rows: Vec<Vec<(u64, u64)>>,
+    /// The latest interval of all.
+    latest: u64,
+}
+
+/// Returns the beginning of the interval of a time.
+pub(crate) const fn interval(time: u64) -> u64 {
+    time - time % INTERVAL
+}
+
+impl Times {
+    /// Records that the changes of an incarnation from `first` on were made at a time or later.
+    pub(crate) fn note(&mut self, incarnation: Incarnation, first: u64, time: u64) {
+        let (at, time) = (usize::from(incarnation), interval(time));
+        if self.rows.len() <= at {
+            self.rows.resize(at + 1, Vec::new());
+        }
+        let row = &mut self.rows[at];
+        while row.pop_if(|(number, _)| *number >= first).is_some() {}
+        if row.last().is_none_or(|(_, last)| *last != time) {
+            row.push((first, time));
+        }
+        self.latest = self.latest.max(time);
+    }
+
+    /// Replaces the times of an incarnation with those that another store has under the index `there`.
+    pub(crate) fn copy_row(&mut self, incarnation: Incarnation, other: &Self, there: Incarnation) {
+        let at = usize::from(incarnation);
+        self.rows.resize(self.rows.len().max(at + 1), Vec::new());
+        self.rows[at] = other.rows.get(usize::from(there)).cloned().unwrap_or_default();
+        self.latest = self.latest.max(other.latest);
+    }
+
+    /// Returns the beginning of the interval in which a change was made, or 0 if that was before the lists began.
+    pub(crate) fn of(&self, dot: Dot) -> u64 {
+        let Some(row) = self.rows.get(usize::from(dot.incarnation())) else { return 0 };
+        match row.last() {
+            // Most changes are recent.
+            Some((first, time)) if *first <= dot.number() => *time,
+            _ => {
+                let later = row.partition_point(|(first, _)| *first <= dot.number());
+                later.checked_sub(1).map_or(0, |at| row[at].1)
+            }
+        }
+    }
+
+    /// Returns the number of an incarnation's last change in an interval that began before a time.
+    pub(crate) fn last_before(&self, incarnation: Incarnation, time: u64) -> u64 {
+        let row = self.rows.get(usize::from(incarnation));
+        let later = row.and_then(|row| row.iter().find(|(_, begin)| *begin >= time));
+        // The list can have begun later.
+        later.map_or(u64::MAX, |(first, _)| first.saturating_sub(1))
+    }
+
+    /// Returns a time after which no interval begins.
+    pub(crate) const fn latest(&self) -> u64 {
+        self.latest
+    }
+
+    /// Forgets what distinguishes changes made before `time`. No expiry of a key may lie before it.
+    pub(crate) fn forget(&mut self, time: u64) {
+        for row in &mut self.rows {
+            let old = row.iter().take_while(|(_, begin)| *begin < time).count();
+            if old > 1 {
+                row.drain(..old - 1);
+                row[0].0 = 0;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_counts_as_made_at_the_beginning_of_its_interval() {
+        let mut times = Times::default();
+        // Nothing was changed in the second interval.
+        for (first, time) in [(5, 500), (9, 650), (9, 850), (12, 900), (20, 1_050)] {
+            times.note(1, first, time);
+        }
+        let of = |times: &Times, number| times.of(Dot::new(1, number));
+        assert_eq!(
+            [4, 5, 8, 9, 15, 20, 99].map(|number| of(&times, number)),
+            [0, 400, 400, 800, 800, 1_000, 1_000]
+        );
+        assert_eq!(times.of(Dot::new(7, 1)), 0);
+        times.forget(850);
+        assert_eq!([4, 9, 20].map(|number| of(&times, number)), [800, 800, 1_000]);
+        // Nothing is known of what came before.
+        assert_eq!([700, 1_000, 2_000].map(|time| times.last_before(1, time)), [0, 19, u64::MAX]);
+    }
+}

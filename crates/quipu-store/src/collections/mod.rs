@@ -1,0 +1,30 @@
+//! Compact containers. They know nothing of Redis's data types.
+//!
+//! - `table.rs`: a hash table whose entries never move. It consists of `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
+//! - `block.rs`: a small hash, set or sorted set in one allocation.
+//! - `sequence.rs`, `chunk.rs`, `chunks.rs`: the elements of a list or a stream.
+//! - `order.rs`: the order of a large sorted set.
+//! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: removed content that is freed later.
+//!
+//! Imports: `causal`, `ordered`, `varint`.
+
+pub(crate) mod block;
+mod cells;
+pub(crate) mod chunk;
+mod chunks;
+mod either;
+mod index;
+pub(crate) mod lazy_free;
+pub(crate) mod name;
+pub(crate) mod order;
+mod sequence;
+mod slab;
+mod table;
+
+pub(crate) use block::Block;
+pub(crate) use cells::Cells;
+pub(crate) use either::Either;
+pub use lazy_free::LazyFree;
+pub(crate) use sequence::Sequence;
+pub(crate) use slab::Slab;
+pub(crate) use table::Table;

@@ -1,0 +1,84 @@
+//! Names of keys, fields and members.
+
+use std::num::NonZeroU8;
+
+use super::slab::Slab;
+
+/// Longest name that is stored inline.
+const INLINE: usize = 20;
+
+/// The length of a name that is stored elsewhere.
+const ELSEWHERE: NonZeroU8 = NonZeroU8::MAX;
+
+/// A key, a field or a member: 21 bytes. A name of more than 20 bytes is stored in a list, and this is its cell there.
+#[derive(Clone, Copy)]
+pub(crate) struct Name {
+    /// One more than the length, so that an `Option` needs no further byte.
+    length: NonZeroU8,
+    /// The name, padded with zeros.
+    bytes: [u8; INLINE],
+}
+
+/// The names that are too long to be stored inline. Most tables have none.
+#[derive(Clone, Default)]
+pub(crate) struct LongNames(Option<Box<Slab<Box<[u8]>>>>);
+
+impl LongNames {
+    /// Stores a name.
+    pub(crate) fn insert(&mut self, name: &[u8]) -> Name {
+        let mut bytes = [0; INLINE];
+        if let Some(inline) = bytes.get_mut(..name.len())
+            && let Some(length) = u8::try_from(name.len() + 1).ok().and_then(NonZeroU8::new)
+        {
+            inline.copy_from_slice(name);
+            return Name { length, bytes };
+        }
+        let cell = self.0.get_or_insert_default().insert(name.into());
+        bytes[..4].copy_from_slice(&cell.to_le_bytes());
+        Name { length: ELSEWHERE, bytes }
+    }
+
+    /// Returns the bytes of a name.
+    #[inline]
+    pub(crate) fn get<'a>(&'a self, name: &'a Name) -> &'a [u8] {
+        if name.length == ELSEWHERE {
+            let names = self.0.as_deref();
+            names.and_then(|names| names.get(name.cell())).map_or(&[], |name| name)
+        } else {
+            &name.bytes[..usize::from(name.length.get() - 1)]
+        }
+    }
+
+    /// Frees the memory of a name.
+    pub(crate) fn remove(&mut self, name: &Name) {
+        if name.length == ELSEWHERE
+            && let Some(names) = &mut self.0
+        {
+            names.take(name.cell());
+        }
+    }
+}
+
+impl Name {
+    const fn cell(&self) -> u32 {
+        let [a, b, c, d, ..] = self.bytes;
+        u32::from_le_bytes([a, b, c, d])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_every_length_come_back_as_they_were() {
+        let mut long = LongNames::default();
+        for length in [0, 1, INLINE - 1, INLINE, INLINE + 1, 254, 255, 300] {
+            let bytes = vec![7; length];
+            let name = long.insert(&bytes);
+            assert_eq!(long.get(&name), bytes);
+            long.remove(&name);
+        }
+        assert_eq!(size_of::<Option<Name>>(), 21);
+    }
+}

@@ -1,0 +1,385 @@
+//! Elements in the order of their positions, in [chunks](super::chunk): the content of lists and streams.
+//!
+//! There are two kinds of change. A *put* writes a value at a position, in place of what its author had seen there. A *cut*
+//! removes what its author had seen between two positions.
+//!
+//! A small sequence is one chunk. In a large one, both ends are found at once, a position in O(log n), and an index by counting
+//! the elements of all chunks before it.
+
+use std::ops::Range;
+
+use serde_bytes::Bytes;
+
+use super::block::{BYTES, COPIED, ENTRIES};
+use super::chunk::{Element, Elements, Spot, Write, replace};
+use super::chunks::{Many, has_room};
+use crate::causal::Dot;
+
+#[derive(Clone)]
+pub(crate) enum Sequence<S: Spot> {
+    /// One chunk.
+    Few(Box<[u8]>),
+    Many(Box<Many<S>>),
+}
+
+impl<S: Spot> Default for Sequence<S> {
+    fn default() -> Self {
+        Self::Few(Box::default())
+    }
+}
+
+/// Reading.
+impl<S: Spot> Sequence<S> {
+    /// Number of elements.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Few(chunk) => Elements::<S>::new(chunk).count(),
+            Self::Many(many) => many.len,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        match self {
+            Self::Few(chunk) => chunk.is_empty(),
+            Self::Many(many) => many.len == 0,
+        }
+    }
+
+    /// Returns the elements from an index on.
+    pub(crate) fn elements(&self, from: usize) -> impl Iterator<Item = Element<'_, S>> {
+        let (chunk, before) = self.chunk_with(from);
+        self.elements_in(chunk..self.chunks()).skip(from - before)
+    }
+
+    /// Returns the elements from a position on.
+    pub(crate) fn from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
+        self.seek(move |element| element.compare(&position).is_lt())
+    }
+
+    /// Returns the element at a position.
+    pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
+        let element = self.seek(|element| element.compare(position).is_lt()).next();
+        element.filter(|element| element.compare(position).is_eq())
+    }
+
+    /// Returns the elements from the first one for which `is_before` is false.
+    pub(crate) fn seek(
+        &self,
+        is_before: impl Fn(&Element<'_, S>) -> bool,
+    ) -> impl Iterator<Item = Element<'_, S>> {
+        self.elements_in(self.chunk_by(&is_before)..self.chunks()).skip_while(is_before)
+    }
+
+    /// Returns the elements up to a position, beginning with the last one.
+    pub(crate) fn back_from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
+        let elements = self.elements_back_in(0..self.chunk_of(&position) + 1);
+        elements.skip_while(move |element| element.compare(&position).is_gt())
+    }
+
+    /// Returns the number of elements from one position up to another, which does not count, but at most `max`.
+    pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
+        let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
+        if let Self::Many(many) = self {
+            for (_, len) in many.order.iter().take(last).skip(first) {
+                count += len;
+                if count.saturating_sub(before) >= max {
+                    break;
+                }
+            }
+        }
+        count.saturating_sub(before).min(max)
+    }
+
+    /// Returns the last position.
+    pub(crate) fn last(&self) -> Option<S::Position> {
+        if let Self::Many(many) = self
+            && let Some((last, _)) = many.last
+        {
+            return Some(last.into());
+        }
+        let last = Elements::<S>::new(self.chunk(self.chunks().saturating_sub(1))).last();
+        last.map(|last| last.position())
+    }
+
+    /// Returns the elements of some chunks.
+    pub(crate) fn elements_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
+        chunks.flat_map(|chunk| Elements::new(self.chunk(chunk)))
+    }
+
+    /// Returns the elements of some chunks, beginning with the last one.
+    pub(crate) fn elements_back_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
+        chunks.rev().flat_map(|chunk| {
+            let mut elements: Vec<_> = Elements::new(self.chunk(chunk)).collect();
+            elements.reverse();
+            elements
+        })
+    }
+
+    pub(crate) fn chunks(&self) -> usize {
+        match self {
+            Self::Few(_) => 1,
+            Self::Many(many) => many.order.len(),
+        }
+    }
+
+    pub(crate) fn chunk(&self, at: usize) -> &[u8] {
+        match self {
+            Self::Few(chunk) => chunk,
+            Self::Many(many) => {
+                let chunk = many.order.get(at).and_then(|(cell, _)| many.chunks.get(*cell));
+                chunk.map_or(&[], Vec::as_slice)
+            }
+        }
+    }
+
+    /// Returns the chunk that has the element at an index, and the number of elements before this chunk.
+    fn chunk_with(&self, index: usize) -> (usize, usize) {
+        let Self::Many(many) = self else { return (0, 0) };
+        let (mut chunk, mut before) = (0, 0);
+        if index < many.len / 2 {
+            while let Some((_, count)) = many.order.get(chunk).filter(|(_, count)| before + count <= index) {
+                (chunk, before) = (chunk + 1, before + count);
+            }
+        } else {
+            (chunk, before) = (many.order.len(), many.len);
+            while before > index {
+                chunk -= 1;
+                before -= many.order[chunk].1;
+            }
+        }
+        (chunk, before)
+    }
+
+    /// Returns the last chunk that begins at a position or before it, or the first one.
+    fn chunk_of(&self, position: &S::Position) -> usize {
+        self.chunk_by(|first| first.compare(position).is_le())
+    }
+
+    /// Returns the last chunk whose first element passes a test, or the first chunk.
+    fn chunk_by(&self, test: impl Fn(&Element<'_, S>) -> bool) -> usize {
+        let Self::Many(many) = self else { return 0 };
+        let passes = |(cell, _): &(u32, usize)| {
+            let first = many.chunks.get(*cell).and_then(|chunk| Elements::new(chunk).next());
+            first.is_some_and(|first| test(&first))
+        };
+        // Most changes are at an end.
+        let later = match (many.order.get(1), many.order.back()) {
+            (Some(second), _) if !passes(second) => 1,
+            (_, Some(last)) if passes(last) => many.order.len(),
+            _ => many.order.partition_point(passes),
+        };
+        later.saturating_sub(1)
+    }
+
+    /// Returns the chunk and the place for a position, and whether there is an element.
+    fn find(&self, position: &S::Position) -> (usize, usize, bool) {
+        let chunk = self.chunk_of(position);
+        let mut place = 0;
+        for element in Elements::<S>::new(self.chunk(chunk)) {
+            let order = element.compare(position);
+            if order.is_ge() {
+                return (chunk, place, order.is_eq());
+            }
+            place += 1;
+        }
+        (chunk, place, false)
+    }
+
+    /// Returns true if there is a value whose change passes a test.
+    pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.elements(0).any(|element| element.writes().any(|write| test(write.dot)))
+    }
+}
+
+/// Changes.
+impl<S: Spot> Sequence<S> {
+    /// Adds elements in the order of their positions.
+    pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
+        let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
+        if elements.is_sorted_by(|one, next| one.compare(&next.position()).is_lt()) {
+            if let Self::Many(many) = self
+                && many.append(elements)
+            {
+                return;
+            }
+            let place = self.find(&first.position());
+            if !place.2 && (elements.len() == 1 || self.find(&last.position()) == place) {
+                return self.replace(place.0, &(place.1..place.1), elements);
+            }
+        }
+        for element in elements {
+            let position = element.position();
+            element.writes().for_each(|write| self.put(&position, write, |_| false));
+        }
+    }
+
+    /// Writes a value at a position, in place of those that it replaces.
+    pub(crate) fn put(&mut self, at: &S::Position, write: Write<'_>, replaces: impl Fn(Dot) -> bool) {
+        let (chunk, place, is_there) = self.find(at);
+        let old = Elements::<S>::new(self.chunk(chunk)).nth(place).filter(|_| is_there);
+        let writes = old.iter().flat_map(Element::writes);
+        let kept: Vec<_> = writes.filter(|old| old.dot != write.dot && !replaces(old.dot)).collect();
+        let new = if kept.is_empty() {
+            Some(Element::of(at.clone(), write))
+        } else {
+            Element::of_several(at.clone(), [&kept[..], &[write]].concat())
+        };
+        self.replace(chunk, &(place..place + usize::from(is_there)), new.as_slice());
+    }
+
+    /// Removes the writes in a range of positions for which `keeps` is false.
+    pub(crate) fn retain(
+        &mut self,
+        range: Option<(&S::Position, &S::Position)>,
+        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+    ) {
+        if self.is_empty() || range.is_some_and(|(from, until)| from > until) {
+            return;
+        }
+        let chunks =
+            range.map_or(0..self.chunks(), |(from, until)| self.chunk_of(from)..self.chunk_of(until) + 1);
+        for chunk in chunks.clone() {
+            let mut changes: Vec<(Range<usize>, Option<Element<'static, S>>)> = Vec::new();
+            for (place, element) in Elements::<S>::new(self.chunk(chunk)).enumerate() {
+                if range.is_some_and(|(from, _)| element.compare(from).is_lt()) {
+                    continue;
+                }
+                if range.is_some_and(|(_, until)| element.compare(until).is_gt()) {
+                    break;
+                }
+                let (position, mut left, mut count) = (element.position(), Vec::new(), 0);
+                for write in element.writes() {
+                    count += 1;
+                    if keeps(&position, write) {
+                        left.push(write);
+                    }
+                }
+                match changes.last_mut() {
+                    _ if left.len() == count => {}
+                    Some((places, None)) if left.is_empty() && places.end == place => places.end += 1,
+                    _ => changes.push((place..place + 1, Element::of_several(position, left))),
+                }
+            }
+            for (places, element) in changes.iter().rev() {
+                self.replace_here(chunk, places, element.as_slice());
+            }
+        }
+        if let Self::Many(many) = self {
+            many.drop_empty(chunks);
+        }
+    }
+
+    /// Replaces the elements in a range of places of a chunk. If it has no room, other chunks are added.
+    fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
+        if let Self::Few(bytes) = self {
+            let count = Elements::<S>::new(bytes).count();
+            if has_room(bytes, count - places.len(), new) {
+                return self.replace_here(chunk, places, new);
+            }
+            *self = Self::Many(Many::of(std::mem::take(bytes).into_vec(), count).into());
+        }
+        if let Self::Many(many) = self {
+            many.replace(chunk, places, new);
+        }
+    }
+
+    /// Does the same, and leaves the other chunks as they are.
+    fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
+        match self {
+            Self::Few(bytes) => {
+                let mut chunk = std::mem::take(bytes).into_vec();
+                replace(&mut chunk, places, new);
+                *bytes = chunk.into();
+            }
+            Self::Many(many) => many.replace_here(chunk, places, new),
+        }
+    }
+
+    /// Removes the values for which `test` is false.
+    pub(crate) fn keep(&mut self, test: &dyn Fn(Dot) -> bool) {
+        if !self.has(test) {
+            *self = Self::default();
+        } else if self.has(&|dot| !test(dot)) {
+            self.retain(None, &mut |_, write| test(write.dot));
+        }
+    }
+
+    /// Takes the values out that are old.
+    pub(crate) fn take_out(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
+        let mut older = Self::default();
+        self.retain(None, &mut |position, write| {
+            let is_old = is_old(write.dot);
+            if is_old {
+                older.put(position, write, |_| false);
+            }
+            !is_old
+        });
+        older
+    }
+
+    /// Adds the elements of another sequence.
+    pub(crate) fn add_all(&mut self, other: &Self) {
+        let (mut elements, mut batch) = (other.elements(0), Vec::new());
+        loop {
+            batch.clear();
+            batch.extend(elements.by_ref().take(ENTRIES));
+            if batch.is_empty() {
+                return;
+            }
+            self.add(&batch);
+        }
+    }
+
+    /// Takes the form that needs the least memory.
+    pub(crate) fn gather(&mut self) {
+        if let Self::Many(many) = self
+            && let [(cell, count)] = *many.order.make_contiguous()
+            && let Some(chunk) = many.chunks.get_mut(cell)
+            && count <= ENTRIES
+            && chunk.len() <= BYTES
+        {
+            *self = Self::Few(std::mem::take(chunk).into());
+        }
+    }
+}
+
+/// Copies.
+impl<S: Spot> Sequence<S> {
+    /// One more than the highest cell in use.
+    pub(crate) fn end(&self) -> usize {
+        match self {
+            Self::Few(chunk) => usize::from(!chunk.is_empty()),
+            Self::Many(many) => many.chunks.end(),
+        }
+    }
+
+    /// Returns the approximate size of a cell in a snapshot, in bytes.
+    pub(crate) fn size_at(&self, cell: u32) -> usize {
+        self.cell(cell).map_or(0, |chunk| COPIED + chunk.len())
+    }
+
+    /// Returns the chunks in a range of cells.
+    pub(crate) fn copied(&self, cells: Range<u32>) -> Vec<&Bytes> {
+        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
+        (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
+    }
+
+    /// Adds chunks of a snapshot. `name` converts their dots into those of this store.
+    pub(crate) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+        for chunk in snapshot {
+            self.add(&Self::renamed(chunk, name));
+        }
+    }
+
+    /// Returns the elements of one such chunk.
+    pub(crate) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
+        Elements::new(chunk).filter_map(|element| element.renamed(name)).collect()
+    }
+
+    fn cell(&self, cell: u32) -> Option<&[u8]> {
+        match self {
+            Self::Few(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
+            Self::Many(many) => many.chunks.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
+        }
+    }
+}

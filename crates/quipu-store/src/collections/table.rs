@@ -1,0 +1,242 @@
+//! A hash table whose entries never move.
+//!
+//! Entries are stored in numbered [cells](Slab), and a hash index finds the cell of a name. So a large table grows
+//! without a pause, a scan can stop and resume at a cell, and a [set of the cells in use](Cells) finds a random entry or the next one.
+//!
+//! Cost: lookup, insertion and removal O(1); a cell takes 21 bytes and the size of the value, and about 8 bytes of index.
+
+use std::hash::BuildHasher;
+use std::hint::black_box;
+use std::mem::discriminant;
+use std::ops::Range;
+
+use foldhash::fast::FixedState;
+use smallvec::SmallVec;
+
+use super::cells::Cells;
+use super::index::Index;
+use super::name::{LongNames, Name};
+use super::slab::Slab;
+
+/// Number of random cells that are tried before the set of cells is searched. In a full table, trying is faster.
+const TRIES: usize = 4;
+
+/// Entries by name.
+#[derive(Clone)]
+pub(crate) struct Table<V> {
+    entries: Slab<Option<(Name, V)>>,
+    used: Cells,
+    long: LongNames,
+    index: Index,
+    hasher: FixedState,
+}
+
+impl<V> Table<V> {
+    /// Creates an empty table. Hashes depend on `seed`, which clients must not know.
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            entries: Slab::default(),
+            used: Cells::default(),
+            long: LongNames::default(),
+            index: Index::default(),
+            hasher: FixedState::with_seed(seed),
+        }
+    }
+
+    /// Number of entries.
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the size of the allocated cells that have no entry.
+    pub(crate) fn spare(&self) -> usize {
+        self.entries.spare()
+    }
+
+    /// One more than the highest cell in use.
+    pub(crate) fn end(&self) -> usize {
+        self.entries.end()
+    }
+
+    /// Returns the cells in use.
+    pub(crate) const fn cells(&self) -> &Cells {
+        &self.used
+    }
+
+    /// Returns the cell of a name.
+    #[inline]
+    pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
+        self.index.find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
+    }
+
+    /// Finds the cells of several names. Memory accesses for one name overlap with those for the others, so this takes
+    /// less time than one search after the other. [`u32::MAX`] stands for a name that was not found.
+    pub(crate) fn find_all<'a>(&self, names: impl Iterator<Item = &'a [u8]> + Clone, cells: &mut Vec<u32>) {
+        cells.clear();
+        let hashes: SmallVec<[u64; 32]> = names.clone().map(|name| self.hasher.hash_one(name)).collect();
+        // The names are compared in the last step.
+        cells.extend(hashes.iter().map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)));
+        self.prefetch(cells.iter().copied());
+        for (cell, name) in cells.iter_mut().zip(names) {
+            if !self.is_at(*cell, name) {
+                *cell = self.find(name).unwrap_or(u32::MAX);
+            }
+        }
+    }
+
+    /// Loads entries into the cache. The loop is short, so the cache misses overlap.
+    #[inline]
+    pub(crate) fn prefetch(&self, cells: impl Iterator<Item = u32>) {
+        for cell in cells {
+            if let Some(Some((_, value))) = self.entries.get(cell) {
+                // The name and the value can be in different cache lines.
+                black_box(discriminant(value));
+            }
+        }
+    }
+
+    /// Returns true if the entry at a cell has this name.
+    #[inline]
+    pub(crate) fn is_at(&self, cell: u32, name: &[u8]) -> bool {
+        self.at(cell).is_some_and(|(other, _)| other == name)
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, name: &[u8]) -> Option<&V> {
+        self.find(name).and_then(|cell| self.at(cell)).map(|(_, value)| value)
+    }
+
+    /// Returns the entry at a cell, if there is one.
+    #[inline]
+    pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], &V)> {
+        let (name, value) = self.entries.get(cell)?.as_ref()?;
+        Some((self.long.get(name), value))
+    }
+
+    #[inline]
+    pub(crate) fn at_mut(&mut self, cell: u32) -> Option<&mut V> {
+        self.entry_mut(cell).map(|(_, value)| value)
+    }
+
+    #[inline]
+    pub(crate) fn entry_mut(&mut self, cell: u32) -> Option<(&[u8], &mut V)> {
+        let (name, value) = self.entries.get_mut(cell)?.as_mut()?;
+        Some((self.long.get(name), value))
+    }
+
+    /// Returns the cell of a name. A new name gets the value that `make` returns.
+    #[inline]
+    pub(crate) fn find_or_insert(&mut self, name: &[u8], make: impl FnOnce() -> V) -> u32 {
+        match self.find(name) {
+            Some(cell) => cell,
+            None => self.insert(name, make()),
+        }
+    }
+
+    /// Inserts a name that the table does not have, and returns its cell.
+    pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
+        let cell = self.entries.insert(Some((self.long.insert(name), value)));
+        self.used.insert(cell);
+        let (entries, long, hasher) = (&self.entries, &self.long, &self.hasher);
+        let hash_of = |cell: u32| {
+            let name = entries.get(cell).and_then(Option::as_ref).map(|(name, _)| long.get(name));
+            hasher.hash_one(name.unwrap_or_default())
+        };
+        self.index.insert(hasher.hash_one(name), cell, hash_of);
+        cell
+    }
+
+    /// Removes the entry at a cell.
+    pub(crate) fn remove(&mut self, cell: u32) -> Option<V> {
+        let hash = self.hasher.hash_one(self.at(cell)?.0);
+        self.index.remove(hash, cell);
+        self.used.remove(cell);
+        let (name, value) = self.entries.take(cell)?;
+        self.long.remove(&name);
+        Some(value)
+    }
+
+    /// Removes all entries.
+    pub(crate) fn clear(&mut self) {
+        (self.entries, self.used, self.long, self.index) = Default::default();
+    }
+
+    /// All entries, in the order of their cells.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &V)> {
+        self.used.from(0).filter_map(|cell| self.at(cell))
+    }
+
+    /// The entries in a range of cells, with their cells.
+    pub(crate) fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &V)> {
+        self.used.from(cells.start).take_while(move |cell| *cell < cells.end).filter_map(|cell| {
+            let (name, value) = self.at(cell)?;
+            Some((cell, name, value))
+        })
+    }
+
+    /// Returns a random cell in use, each with the same probability, or `None` if the table is empty.
+    pub(crate) fn random(&self, rng: &mut fastrand::Rng) -> Option<u32> {
+        if self.is_empty() {
+            return None;
+        }
+        let end = u32::try_from(self.end()).ok()?;
+        let tried = (0..TRIES).map(|_| rng.u32(..end)).find(|cell| self.at(*cell).is_some());
+        tried.or_else(|| self.used.random(rng))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn a_table_does_what_a_map_does() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let (mut table, mut map) = (Table::new(7), BTreeMap::new());
+        for step in 0..60_000_u32 {
+            // Every tenth name is too long to be stored inline.
+            let number = rng.u16(..9000);
+            let name = number.to_be_bytes().repeat(if number.is_multiple_of(10) { 20 } else { 1 });
+            if rng.u8(..3) == 0 {
+                let removed = table.find(&name).and_then(|cell| table.remove(cell));
+                assert_eq!(removed, map.remove(&name));
+            } else {
+                let cell = table.find_or_insert(&name, || 0);
+                *table.at_mut(cell).unwrap() = step;
+                map.insert(name, step);
+            }
+            assert_eq!(table.len(), map.len());
+        }
+        let all: BTreeMap<_, _> = table.iter().map(|(name, value)| (name.to_vec(), *value)).collect();
+        assert!(
+            all.iter()
+                .map(|(name, value)| (&name[..], value))
+                .eq(map.iter().map(|(name, value)| (&name[..], value)))
+        );
+    }
+
+    #[test]
+    fn random_cells_are_equally_likely_however_few_are_in_use() {
+        let mut rng = fastrand::Rng::with_seed(2);
+        let mut table = Table::new(7);
+        for number in 0..5000_u32 {
+            table.find_or_insert(&number.to_be_bytes(), || number);
+        }
+        // The first cell and the last two are left.
+        for number in 1..4998_u32 {
+            table.remove(table.find(&number.to_be_bytes()).unwrap());
+        }
+        let mut times = BTreeMap::new();
+        for _ in 0..3000 {
+            *times.entry(table.random(&mut rng).unwrap()).or_insert(0) += 1;
+        }
+        assert_eq!(times.len(), 3);
+        assert!(times.values().all(|times| (900..1100).contains(times)), "{times:?}");
+    }
+}

@@ -1,0 +1,32 @@
+//! The numbers of the formats in which stores write, and the first format of each feature.
+
+/// The newest format of frames and snapshots. The number is the first byte of each frame and of each snapshot's head.
+///
+/// A program reads every format from [`OLDEST`] on. A format has everything of the previous one, and adds kinds of changes
+/// at the end of `Change`. The encoding does not describe itself, so existing kinds never change. A store writes them
+/// only once [`Store::write_format`](crate::Store::write_format) allows it.
+pub const FORMAT: u8 = 6;
+
+/// The oldest format that this program reads and writes.
+pub const OLDEST: u8 = 4;
+
+/// The first format with homes.
+pub const HOMES: u8 = 5;
+
+/// The first format with sorted sets.
+pub(crate) const SCORES: u8 = 5;
+
+/// The first format with lists.
+pub(crate) const LISTS: u8 = 5;
+
+/// The first format with streams.
+pub(crate) const STREAMS: u8 = 5;
+
+/// The first format in which sites change single bits.
+pub(crate) const BITS: u8 = 5;
+
+/// The first format in which increments of counters have ids.
+pub(crate) const IDS: u8 = 5;
+
+/// The first format in which changes have times. They come from the headers of frames.
+pub(crate) const TIMED: u8 = 5;

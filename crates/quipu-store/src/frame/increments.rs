@@ -1,0 +1,210 @@
+//! The encoding of counter increments at the end of a frame.
+//!
+//! Most changes are increments of counters, and most keys of an application begin alike. An increment therefore contains only the
+//! part of its key that differs from the previous one:
+//!
+//! ```text
+//! length of the common beginning | length of the rest | rest | sum | increment
+//! ```
+//!
+//! All numbers have one byte for each 7 bits. The common beginning is limited, so that damaged bytes cannot announce keys
+//! that are much longer than the frame.
+
+use crate::varint::{folded, read, unfolded, write};
+
+/// Longest beginning that a key takes from the previous one, in bytes.
+const COMMON: usize = 64;
+
+/// Maximum number of increments in a [`Batch`].
+const BATCH: usize = 32;
+
+/// Encodes increments.
+#[derive(Default)]
+pub(crate) struct IncrementWriter {
+    bytes: Vec<u8>,
+    count: u64,
+    /// The beginning of the previous key.
+    previous: Vec<u8>,
+}
+
+impl IncrementWriter {
+    pub(crate) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Adds an increment: the sum of the author's increments now, and the one in the previous frame.
+    pub(crate) fn push(&mut self, key: &[u8], total: i64, before: i64) {
+        let common = common(&self.previous, key);
+        let rest = &key[common..];
+        write_two(&mut self.bytes, [common as u64, rest.len() as u64]);
+        self.bytes.extend_from_slice(rest);
+        write_two(&mut self.bytes, [folded(total), folded(total.wrapping_sub(before))]);
+        self.previous.truncate(common);
+        self.previous.extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
+        self.count += 1;
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+        self.previous.clear();
+        self.count = 0;
+    }
+}
+
+/// Decodes increments.
+pub(crate) struct IncrementReader<'a> {
+    rest: &'a [u8],
+    key: Vec<u8>,
+}
+
+/// A decoded increment.
+pub(crate) struct Increment<'a> {
+    pub(crate) key: &'a [u8],
+    /// The sum of the author's increments.
+    pub(crate) total: i64,
+    /// The same sum in the author's previous frame.
+    pub(crate) before: i64,
+}
+
+/// Decoded increments whose keys are looked up together.
+#[derive(Default)]
+pub(crate) struct Batch {
+    /// The keys, one after the other.
+    keys: Vec<u8>,
+    /// For each increment: the end of its key, and both sums.
+    increments: Vec<(usize, i64, i64)>,
+}
+
+impl Batch {
+    /// Replaces the content with the next increments. Returns false if there are none.
+    pub(crate) fn fill(&mut self, increments: &mut IncrementReader<'_>) -> bool {
+        self.keys.clear();
+        self.increments.clear();
+        while self.increments.len() < BATCH
+            && let Some(Increment { key, total, before }) = increments.next()
+        {
+            self.keys.extend_from_slice(key);
+            self.increments.push((self.keys.len(), total, before));
+        }
+        !self.increments.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Increment<'_>> + Clone {
+        let begins = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
+        begins.zip(&self.increments).map(|(begin, (end, total, before))| Increment {
+            key: &self.keys[begin..*end],
+            total: *total,
+            before: *before,
+        })
+    }
+}
+
+impl<'a> IncrementReader<'a> {
+    pub(crate) const fn new(bytes: &'a [u8]) -> Self {
+        Self { rest: bytes, key: Vec::new() }
+    }
+
+    /// Decodes the next increment. Returns `None` after the last one, and for invalid bytes.
+    pub(crate) fn next(&mut self) -> Option<Increment<'_>> {
+        let common = self.length()?;
+        if common > self.key.len().min(COMMON) {
+            return None;
+        }
+        let length = self.length()?;
+        let (rest, after) = self.rest.split_at_checked(length)?;
+        self.rest = after;
+        self.key.truncate(common);
+        self.key.extend_from_slice(rest);
+        let (total, by) = (unfolded(self.number()?), unfolded(self.number()?));
+        Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
+    }
+
+    /// Returns true if the bytes are exactly this many increments.
+    pub(crate) fn are_valid(mut self, count: u64) -> bool {
+        (0..count).all(|_| self.next().is_some()) && self.rest.is_empty()
+    }
+
+    fn length(&mut self) -> Option<usize> {
+        usize::try_from(self.number()?).ok()
+    }
+
+    fn number(&mut self) -> Option<u64> {
+        read(&mut self.rest)
+    }
+}
+
+/// Returns the length of the common beginning.
+fn common(one: &[u8], other: &[u8]) -> usize {
+    let mut same = 0;
+    for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
+        let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        if difference != 0 {
+            return same + difference.trailing_zeros() as usize / 8;
+        }
+        same += 8;
+    }
+    same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
+}
+
+/// Appends two numbers, which usually take a byte each.
+#[inline]
+fn write_two(bytes: &mut Vec<u8>, [one, other]: [u64; 2]) {
+    if (one | other) < 128 {
+        bytes.extend_from_slice(&[(one & 127) as u8, (other & 127) as u8]);
+    } else {
+        write(bytes, one);
+        write(bytes, other);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn increments_come_back_as_they_were() {
+        let long = [b'x'; 200];
+        let increments: [(&[u8], i64, i64); 7] = [
+            (b"likes:1", 1, 1),
+            (b"likes:12", 300, -5),
+            (b"", i64::MIN, i64::MAX),
+            (&long, 0, 0),
+            (&long[..199], 64, 63),
+            (&long, -64, -65),
+            (b"xy", 7, 7),
+        ];
+        let mut run = IncrementWriter::default();
+        for (key, total, before) in increments {
+            run.push(key, total, before);
+        }
+        let mut decoded = IncrementReader::new(run.bytes());
+        for (key, total, before) in increments {
+            let increment = decoded.next().unwrap();
+            assert_eq!((increment.key, increment.total, increment.before), (key, total, before));
+        }
+        assert!(decoded.next().is_none());
+        let (mut all, mut batch) = (IncrementReader::new(run.bytes()), Batch::default());
+        assert!(batch.fill(&mut all));
+        assert!(
+            batch.iter().map(|increment| (increment.key, increment.total, increment.before)).eq(increments)
+        );
+        assert!(!batch.fill(&mut all));
+        assert!(IncrementReader::new(run.bytes()).are_valid(7));
+        assert!(
+            !IncrementReader::new(run.bytes()).are_valid(6)
+                && !IncrementReader::new(run.bytes()).are_valid(8)
+        );
+        assert!(!IncrementReader::new(&run.bytes()[..run.bytes().len() - 1]).are_valid(7));
+    }
+
+    #[test]
+    fn a_key_cannot_take_more_than_the_previous_one_has() {
+        assert!(IncrementReader::new(&[0, 1, b'a', 2, 2]).are_valid(1));
+        assert!(!IncrementReader::new(&[1, 1, b'a', 2, 2]).are_valid(1));
+        assert!(!IncrementReader::new(&[0, 1, b'a', 2, 2, 2, 0, 2, 2]).are_valid(2));
+    }
+}

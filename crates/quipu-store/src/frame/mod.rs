@@ -1,0 +1,247 @@
+//! Frames: the changes that one site made between two moments at which it learned something from others.
+
+mod increments;
+
+use std::fmt;
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Serialize};
+
+use crate::format::{FORMAT, OLDEST};
+use crate::store::Store;
+use crate::types::Change;
+use increments::IncrementReader;
+pub(crate) use increments::{Batch, Increment, IncrementWriter};
+
+/// Approximate size of an encoded header, in bytes.
+const HEADER: usize = 64;
+
+/// Consecutive changes of one incarnation, encoded for the log and for other sites.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frame {
+    /// The incarnation of the site that made the changes.
+    pub incarnation: ReplicaId,
+    /// Number of the first change.
+    pub first: u64,
+    /// Number of the last change.
+    pub last: u64,
+    /// The encoded frame.
+    pub bytes: Vec<u8>,
+}
+
+/// The part of a frame before its changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Header {
+    pub(crate) version: u8,
+    pub(crate) incarnation: ReplicaId,
+    pub(crate) first: u64,
+    pub(crate) count: u64,
+    /// Number of changes at the end that are encoded as [`IncrementReader`].
+    pub(crate) increments: u64,
+    /// The author's clock in milliseconds since 1970. The author has hidden all keys with an expiry up to this time.
+    pub(crate) time: u64,
+    /// The latest change that the author had seen of each other incarnation, if it is newer than in the author's previous
+    /// frame.
+    pub(crate) seen: Vec<(ReplicaId, u64)>,
+}
+
+/// A decoded frame. Every byte was checked.
+pub(crate) struct Parsed<'a> {
+    pub(crate) header: Header,
+    pub(crate) changes: Vec<Change<'a>>,
+    /// Increments of counters, which follow the other changes.
+    pub(crate) increments: IncrementReader<'a>,
+}
+
+/// An error from decoding a frame or a part of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameError {
+    /// The bytes have this format, which the program cannot read.
+    Version(u8),
+    /// The bytes are invalid.
+    Malformed {
+        /// Position of the first invalid byte.
+        at: usize,
+    },
+}
+
+impl Frame {
+    pub(crate) fn new(header: &Header, changes: &[u8], increments: &[u8]) -> Self {
+        let room = Vec::with_capacity(HEADER + changes.len() + increments.len());
+        let mut bytes =
+            postcard::to_extend(header, room).expect("a header has no part that cannot be encoded");
+        bytes.extend_from_slice(changes);
+        bytes.extend_from_slice(increments);
+        let last = header.first + header.count - 1;
+        Self { incarnation: header.incarnation, first: header.first, last, bytes }
+    }
+
+    /// Reads a frame from its [`Frame::bytes`]. Only the header is decoded, not the changes.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the header is invalid.
+    pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
+        let (header, _) = header(&bytes)?;
+        let last = header.first + header.count - 1;
+        Ok(Self { incarnation: header.incarnation, first: header.first, last, bytes })
+    }
+
+    /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in its previous frame.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the header is invalid.
+    pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
+        Ok(header(&self.bytes)?.0.seen)
+    }
+
+    /// Returns the keys that the frame removes as a whole.
+    pub fn removed_keys(&self) -> Vec<Vec<u8>> {
+        let changes = Parsed::parse(&self.bytes).map(|parsed| parsed.changes).unwrap_or_default();
+        let key = |change: &Change<'_>| match change {
+            Change::Clear { at, .. } if at.field.is_none() => Some(at.key.to_vec()),
+            _ => None,
+        };
+        changes.iter().filter_map(key).collect()
+    }
+}
+
+/// Returns the keys that a frame changes, and whether it also removes all others. Reads as much of a damaged frame as
+/// possible.
+pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
+    let (mut keys, mut has_flush) = (Vec::new(), false);
+    let Ok((header, mut rest)) = header(frame) else { return (keys, has_flush) };
+    for _ in header.increments..header.count {
+        match postcard::take_from_bytes::<Change<'_>>(rest) {
+            Ok((Change::Flush, after)) => (has_flush, rest) = (true, after),
+            Ok((change, after)) => {
+                keys.push(change.key().to_vec());
+                rest = after;
+            }
+            Err(_) => return (keys, has_flush),
+        }
+    }
+    let mut increments = IncrementReader::new(rest);
+    keys.extend(std::iter::from_fn(|| increments.next().map(|increment| increment.key.to_vec())));
+    (keys, has_flush)
+}
+
+/// Returns the results in a frame, each after the incarnation that has asked and the number of its request.
+pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
+    Parsed::parse(frame).into_iter().flat_map(|parsed| parsed.changes).filter_map(|change| match change {
+        Change::Result { incarnation, number, reply, .. } => Some(((incarnation, number), &reply[..])),
+        _ => None,
+    })
+}
+
+impl Store {
+    /// Returns the format in which the store writes frames and snapshots.
+    pub const fn format(&self) -> u8 {
+        self.format
+    }
+
+    /// Lets the store write a format that every site can read. It never writes an older one afterwards, because its content
+    /// may need the newer one.
+    pub fn write_format(&mut self, format: u8) {
+        if format > self.format {
+            self.seal();
+            self.format = format;
+            self.note_time();
+        }
+    }
+}
+
+/// Returns the format with which bytes begin, if this program can read it.
+pub(crate) fn check_format(bytes: &[u8]) -> Result<u8, FrameError> {
+    match bytes.first() {
+        Some(&format @ OLDEST..=FORMAT) => Ok(format),
+        Some(other) => Err(FrameError::Version(*other)),
+        None => Err(FrameError::Malformed { at: 0 }),
+    }
+}
+
+pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
+    check_format(bytes)?;
+    let (header, rest) =
+        postcard::take_from_bytes::<Header>(bytes).map_err(|_| FrameError::Malformed { at: 1 })?;
+    // The bound on `first` leaves room for later numbers. Every change takes at least one byte.
+    let sound = header.first > 0
+        && header.first < 1 << 47
+        && (1..=rest.len() as u64).contains(&header.count)
+        && header.increments <= header.count;
+    if sound { Ok((header, rest)) } else { Err(FrameError::Malformed { at: bytes.len() - rest.len() }) }
+}
+
+impl<'a> Parsed<'a> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, FrameError> {
+        let (header, mut rest) = header(bytes)?;
+        let mut changes = Vec::new();
+        for _ in header.increments..header.count {
+            let malformed = |_| FrameError::Malformed { at: bytes.len() - rest.len() };
+            let (change, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
+            changes.push(change);
+            rest = after;
+        }
+        if IncrementReader::new(rest).are_valid(header.increments) {
+            Ok(Self { header, changes, increments: IncrementReader::new(rest) })
+        } else {
+            Err(FrameError::Malformed { at: bytes.len() - rest.len() })
+        }
+    }
+}
+
+impl Header {
+    pub(crate) const fn new(
+        version: u8,
+        incarnation: ReplicaId,
+        first: u64,
+        (count, increments): (u64, u64),
+        time: u64,
+        seen: Vec<(ReplicaId, u64)>,
+    ) -> Self {
+        Self { version, incarnation, first, count, increments, time, seen }
+    }
+}
+
+impl fmt::Display for FrameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Version(version) => {
+                let age = if *version > FORMAT { "a newer" } else { "an older" };
+                write!(
+                    f,
+                    "{age} Quipu uses format {version}, and this one reads only formats {OLDEST} to {FORMAT}"
+                )
+            }
+            Self::Malformed { at } => write!(f, "damaged at byte {at}"),
+        }
+    }
+}
+
+impl std::error::Error for FrameError {}
+
+#[cfg(test)]
+mod tests {
+    use quipu_crdt::NodeName;
+
+    use super::*;
+
+    #[test]
+    fn other_versions_of_the_format_are_refused() {
+        let me = ReplicaId::new(NodeName::new("paris"), 1);
+        for version in [OLDEST - 1, FORMAT + 1] {
+            let mut frame =
+                postcard::to_allocvec(&Header::new(FORMAT, me, 1, (1, 0), 0, Vec::new())).unwrap();
+            let mut head = Store::new(me, 7).snapshot_head();
+            (frame[0], head[0]) = (version, version);
+            assert_eq!(Frame::from_bytes(frame), Err(FrameError::Version(version)));
+            assert_eq!(Store::restore(me, 7, &head).err(), Some(FrameError::Version(version)));
+        }
+        assert_eq!(
+            FrameError::Version(FORMAT + 1).to_string(),
+            format!(
+                "a newer Quipu uses format {}, and this one reads only formats {OLDEST} to {FORMAT}",
+                FORMAT + 1
+            )
+        );
+    }
+}

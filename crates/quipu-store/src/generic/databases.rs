@@ -1,0 +1,94 @@
+//! Databases: their sizes, and moving keys between them.
+
+#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
+
+use super::keys::rename_key;
+use crate::database::{DATABASES, RESERVED};
+use crate::keyspace::{NEVER, Object};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::store::Store;
+
+const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
+pub(crate) const SAME: Failure = Failure::new("ERR source and destination objects are the same");
+
+/// Parses the number of a database.
+pub(crate) fn database(text: &[u8]) -> Result<usize> {
+    usize::try_from(integer(text)?).ok().filter(|number| *number < DATABASES).ok_or(OUT_OF_RANGE)
+}
+
+pub(crate) fn dbsize(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.keys.count_hidden(usize::MAX);
+    integer_of(store.keys_here().0, out);
+    Ok(())
+}
+
+pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {
+    check_mode(mode)?;
+    if !store.flush() {
+        clear_all(store, None);
+    }
+    store.watched.readers.note_all();
+    out.status("OK");
+    Ok(())
+}
+
+pub(crate) fn flushdb(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {
+    check_mode(mode)?;
+    let place = store.databases.current;
+    let is_alone = store.keys.len() - usize::from(store.has(RESERVED)) == store.keys_here().0;
+    if !(is_alone && store.flush()) {
+        clear_all(store, Some(place));
+    }
+    store.watched.readers.note_all();
+    out.status("OK");
+    Ok(())
+}
+
+fn check_mode(mode: Arguments<'_>) -> Result {
+    match mode {
+        [] => Ok(()),
+        [mode] if is(mode, "async") || is(mode, "sync") => Ok(()),
+        _ => Err(Failure::SYNTAX),
+    }
+}
+
+/// Removes the keys at one place, or at all, one after the other.
+fn clear_all(store: &mut Store, place: Option<u8>) {
+    let cells = place.map_or(store.keys.table().cells(), |place| store.keys.cells_at(place));
+    let keys = cells.from(0).filter_map(|cell| store.keys.at(cell)).filter(|(name, content)| {
+        // A value that this site lacks would appear later.
+        let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
+        // A `PERSIST` without a value would prolong values that arrive later.
+        let is_kept = |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
+        let is_there = has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
+        is_there && *name != RESERVED
+    });
+    let keys: Vec<_> = keys.map(|(name, _)| name.to_vec()).collect();
+    for key in &keys {
+        store.clear(key);
+    }
+}
+
+/// `MOVE key database`.
+pub(crate) fn move_key(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let to = store.name_in(database(arguments[1])?, arguments[0]).map_err(Failure::new)?;
+    if to == arguments[0] {
+        return Err(SAME);
+    }
+    let is_moved = store.get(&to).is_none() && rename_key(store, arguments[0], &to)?;
+    out.integer(i64::from(is_moved));
+    Ok(())
+}
+
+/// `SWAPDB one other`.
+pub(crate) fn swapdb(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let invalid =
+        |text| move |failure: Failure| if failure == OUT_OF_RANGE { failure } else { Failure::new(text) };
+    let one = database(arguments[0]).map_err(invalid("ERR invalid first DB index"))?;
+    let other = database(arguments[1]).map_err(invalid("ERR invalid second DB index"))?;
+    if one != other {
+        store.swap(one, other).map_err(Failure::new)?;
+    }
+    out.status("OK");
+    Ok(())
+}

@@ -1,0 +1,356 @@
+//! `DUMP` and `RESTORE`: the content of a key as bytes, in the formats of Redis.
+//!
+//! `RESTORE` reads what Redis since 6.2 and Valkey have dumped. A dump has the simplest forms of Redis 7.0, which can restore it.
+
+use quipu_rdb::{Value, mark, open_dump, put_number, put_text, read_sketch, seal_dump};
+
+use super::keys::empty;
+use crate::keyspace::Content;
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::store::Store;
+use crate::types::hll::sketch_of;
+use crate::types::stream::PlainStream;
+use crate::types::string::Rule;
+use crate::types::{Fields, Kind, List, Members, Shares, SortedSet, Stream};
+
+const BUSY: Failure = Failure::new("BUSYKEY Target key name already exists.");
+const DAMAGED: Failure = Failure::new("ERR DUMP payload version or checksum are wrong");
+const MALFORMED: Failure = Failure::new("ERR Bad data format");
+
+/// The version of the format that Redis 7.0 writes.
+const VERSION: u16 = 10;
+
+#[expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
+pub(crate) fn dump(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match store.get(arguments[0]) {
+        Some(content) => {
+            let mut bytes = Vec::new();
+            store.dump_to(&mut bytes, &content, None);
+            out.bulk(&seal_dump(bytes, VERSION));
+        }
+        None => out.null(),
+    }
+    Ok(())
+}
+
+impl Store {
+    /// Adds the mark of a type, the key if a file needs it there, and the content as readers see it.
+    pub(crate) fn dump_to(&self, bytes: &mut Vec<u8>, content: &Content<'_>, key: Option<&[u8]>) {
+        let begin = |bytes: &mut Vec<u8>, kind| {
+            bytes.push(kind);
+            if let Some(key) = key {
+                put_text(bytes, key);
+            }
+        };
+        match content.kind() {
+            None | Some(Kind::String) => {
+                begin(bytes, mark::STRING);
+                put_text(bytes, &content.shown(&self.incarnations).to_bytes().unwrap_or_default());
+            }
+            Some(Kind::List) => {
+                let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));
+                begin(bytes, mark::LIST);
+                put_texts(bytes, &list.collect::<Vec<_>>());
+            }
+            Some(Kind::Set) => {
+                let set = content.part::<Members>().into_iter().flat_map(Members::names);
+                begin(bytes, mark::SET);
+                put_texts(bytes, &set.collect::<Vec<_>>());
+            }
+            Some(Kind::Hash) => {
+                let hash =
+                    content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(&self.incarnations));
+                let pairs: Vec<_> = hash.collect();
+                begin(bytes, mark::HASH);
+                put_number(bytes, pairs.len() as u64);
+                for (name, value) in pairs {
+                    put_text(bytes, name);
+                    put_text(bytes, &value);
+                }
+            }
+            Some(Kind::SortedSet) => {
+                let set = content.part::<SortedSet>().into_iter().flat_map(|set| set.range(0..usize::MAX));
+                let members: Vec<_> = set.collect();
+                begin(bytes, mark::SCORES);
+                put_number(bytes, members.len() as u64);
+                for (member, score) in members {
+                    put_text(bytes, member);
+                    bytes.extend(score.to_le_bytes());
+                }
+            }
+            Some(Kind::Stream) => {
+                begin(bytes, mark::STREAM_2);
+                content.part::<Stream>().map(Stream::dumped).unwrap_or_default().write_to(bytes);
+            }
+            Some(_) => {
+                begin(bytes, mark::STRING);
+                put_text(bytes, &content.part::<Shares>().map(Shares::to_bytes).unwrap_or_default());
+            }
+        }
+    }
+
+    /// Fails if a value is empty, or some site cannot read its type yet.
+    fn check_value(&self, value: &Value) -> Result {
+        match value {
+            Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty() => {
+                Err(MALFORMED)
+            }
+            Value::List(_) => self.needs_lists(),
+            Value::SortedSet(..) => self.needs_scores(),
+            Value::Stream(_) => self.check_streams(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes a value under a key without content.
+    fn write_value(&mut self, key: &[u8], value: &Value) {
+        match value {
+            Value::String(text) => match read_sketch(text) {
+                Some(ranks) => self.add_registers(key, &sketch_of(&ranks)),
+                None => self.write(key, text, false),
+            },
+            Value::List(elements) => self.push_elements(key, false, &elements.iter().collect::<Vec<_>>()),
+            Value::Set(members) => self.add_members(key, &members.iter().collect::<Vec<_>>()),
+            Value::Hash(fields) => {
+                let mut fields = fields.iter();
+                while let (Some(field), Some(value)) = (fields.next(), fields.next()) {
+                    self.write_field(key, field, value);
+                }
+                self.renew_stock(key);
+            }
+            Value::SortedSet(members, scores) => {
+                let members = members.iter().zip(scores.iter().copied());
+                self.write_scores(key, Rule::Set, &members.collect::<Vec<_>>());
+            }
+            Value::Stream(stream) => PlainStream::of_dump(stream, self.new_birth()).write_to(self, key),
+        }
+    }
+}
+
+/// Adds texts after their number.
+fn put_texts(bytes: &mut Vec<u8>, texts: &[impl AsRef<[u8]>]) {
+    put_number(bytes, texts.len() as u64);
+    for text in texts {
+        put_text(bytes, text.as_ref());
+    }
+}
+
+/// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
+/// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
+pub(crate) fn restore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, span, payload, options @ ..] = arguments else { return Err(Failure::SYNTAX) };
+    let Options { replaces, is_absolute, idle, frequency } = options_in(options)?;
+    if !replaces && store.get(key).is_some() {
+        return Err(BUSY);
+    }
+    let span =
+        u64::try_from(integer(span)?).map_err(|_| Failure::new("ERR Invalid TTL value, must be >= 0"))?;
+    let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
+    // The source of a replay removes expired fields itself.
+    let now = if store.replay.is_running { 0 } else { store.now };
+    let value = Value::read(content, version, now).ok_or(MALFORMED)?;
+    store.check_value(&value)?;
+    empty(store, key);
+    let expiry = if is_absolute { span } else { store.now.saturating_add(span) };
+    let expiry = store.held(expiry.min(i64::MAX.cast_unsigned()));
+    if span == 0 || expiry > store.now {
+        store.write_value(key, &value);
+        if span > 0 {
+            store.set_expiry(key, expiry);
+        }
+        store.keys.restore_uses(key, idle, frequency);
+    }
+    out.status("OK");
+    Ok(())
+}
+
+/// The options of `RESTORE`.
+struct Options {
+    replaces: bool,
+    is_absolute: bool,
+    /// The time since the last use, in seconds.
+    idle: Option<u64>,
+    frequency: Option<u8>,
+}
+
+fn options_in(options: &[&[u8]]) -> Result<Options> {
+    let (mut replaces, mut is_absolute) = (false, false);
+    let (mut idle, mut frequency) = (None, None);
+    let mut rest = options.iter();
+    while let Some(option) = rest.next() {
+        match () {
+            () if is(option, "replace") => replaces = true,
+            () if is(option, "absttl") => is_absolute = true,
+            () if is(option, "idletime") && frequency.is_none() => {
+                let seconds = u64::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
+                idle = Some(seconds.map_err(|_| Failure::new("ERR Invalid IDLETIME value, must be >= 0"))?);
+            }
+            () if is(option, "freq") && idle.is_none() => {
+                let count = u8::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
+                frequency =
+                    Some(count.map_err(|_| Failure::new("ERR Invalid FREQ value, must be >= 0 and <= 255"))?);
+            }
+            () => return Err(Failure::SYNTAX),
+        }
+    }
+    Ok(Options { replaces, is_absolute, idle, frequency })
+}
+
+#[cfg(test)]
+mod tests {
+    use fastrand::Rng;
+
+    use super::*;
+    use crate::Reply;
+    use crate::testing::{call, say, store};
+
+    fn payload(store: &mut Store, key: &str) -> Vec<u8> {
+        match say(store, &format!("DUMP {key}")) {
+            Reply::Bulk(payload) => payload,
+            other => panic!("{key}: {other:?}"),
+        }
+    }
+
+    /// A key of each type, and a command that reads it.
+    const KEYS: [(&str, &str); 9] = [
+        ("SET string text", "GET string"),
+        ("INCRBY number -17", "GET number"),
+        ("HSET hash a 1 b two", "HGETALL hash"),
+        ("HINCRBY sums a 5", "HGETALL sums"),
+        ("SADD set a b c", "SMEMBERS set"),
+        ("ZADD scores -inf a 1.5 b 3 c", "ZRANGE scores 0 -1 WITHSCORES"),
+        ("RPUSH list c a b a", "LRANGE list 0 -1"),
+        ("PFADD sketch a b c d", "PFCOUNT sketch"),
+        ("XADD stream 5-1 name value", "XRANGE stream - +"),
+    ];
+
+    #[test]
+    fn every_type_is_restored_at_another_server() {
+        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+        let long = "x".repeat(20_000);
+        let large = (0..300).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
+        let more = [(format!("SET long {long}"), "GET long"), (format!("SADD large {large}"), "SCARD large")];
+        let keys = KEYS.iter().map(|(write, read)| ((*write).to_owned(), *read)).chain(more);
+        for (write, read) in keys {
+            say(&mut paris, &write);
+            let key = read.split(' ').nth(1).unwrap();
+            let payload = payload(&mut paris, key);
+            assert_eq!(
+                call(&mut tokyo, &[b"RESTORE", key.as_bytes(), b"0", &payload]),
+                Reply::Status("OK".into())
+            );
+            assert_eq!(say(&mut tokyo, read), say(&mut paris, read), "{write}");
+            assert_eq!(say(&mut tokyo, &format!("TYPE {key}")), say(&mut paris, &format!("TYPE {key}")));
+        }
+    }
+
+    #[test]
+    fn the_groups_of_a_stream_continue_where_they_were() {
+        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+        for write in [
+            "XADD s 5-1 a 1",
+            "XADD s 5-2 a 2 b 3",
+            "XADD s 5-3 a 4",
+            "XGROUP CREATE s g 0",
+            "XREADGROUP GROUP g c COUNT 2 STREAMS s >",
+            "XACK s g 5-1",
+            "XDEL s 5-3",
+            "XADD s 5-4 a 5",
+        ] {
+            say(&mut paris, write);
+        }
+        let payload = payload(&mut paris, "s");
+        assert_eq!(call(&mut tokyo, &[b"RESTORE", b"s", b"0", &payload]), Reply::Status("OK".into()));
+        for read in
+            ["XINFO STREAM s FULL", "XPENDING s g", "XREADGROUP GROUP g c STREAMS s >", "XADD s 5-4 a 6"]
+        {
+            assert_eq!(say(&mut tokyo, read), say(&mut paris, read), "{read}");
+        }
+    }
+
+    #[test]
+    fn what_was_delivered_together_is_restored_together() {
+        let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+        (1..=200).for_each(|n| _ = say(&mut paris, &format!("XADD s {n}-0 a 1")));
+        say(&mut paris, "XGROUP CREATE s g 0");
+        say(&mut paris, "XREADGROUP GROUP g c STREAMS s >");
+        let payload = payload(&mut paris, "s");
+        assert_eq!(call(&mut tokyo, &[b"RESTORE", b"s", b"0", &payload]), Reply::Status("OK".into()));
+        assert_eq!(say(&mut tokyo, "XPENDING s g"), say(&mut paris, "XPENDING s g"));
+        // One change for each entry, and a few for the group.
+        assert!(tokyo.last_number() < 210, "{}", tokyo.last_number());
+    }
+
+    #[test]
+    fn an_existing_key_is_replaced_on_request_and_may_expire() {
+        let mut store = store("paris", 1);
+        store.set_time(1_000_000);
+        say(&mut store, "SET a new");
+        say(&mut store, "SADD b old");
+        let payload = payload(&mut store, "a");
+        let mut restore = |args: &[&[u8]]| {
+            let begin: [&[u8]; 4] = [b"RESTORE", b"b", args[0], &payload];
+            let reply = call(&mut store, &[&begin, &args[1..]].concat());
+            (reply, say(&mut store, "GET b"), say(&mut store, "PTTL b"))
+        };
+        let (busy, ..) = restore(&[b"0"]);
+        assert_eq!(busy, Reply::Error("BUSYKEY Target key name already exists.".into()));
+        let there = |span| (Reply::Status("OK".into()), Reply::Bulk(b"new".to_vec()), Reply::Integer(span));
+        assert_eq!(restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]), there(500));
+        assert_eq!(restore(&[b"1000700", b"absttl", b"replace", b"freq", b"5"]), there(700));
+        assert_eq!(restore(&[b"0", b"REPLACE"]), there(-1));
+        assert_eq!(
+            restore(&[b"5", b"REPLACE", b"ABSTTL"]),
+            (Reply::Status("OK".into()), Reply::Null, Reply::Integer(-2))
+        );
+    }
+
+    #[test]
+    fn a_key_is_restored_with_its_idle_time_or_frequency() {
+        for (policy, option, read) in [
+            ("noeviction", "IDLETIME", "OBJECT IDLETIME b"),
+            ("allkeys-lru", "IDLETIME", "OBJECT IDLETIME b"),
+            ("allkeys-lfu", "FREQ", "OBJECT FREQ b"),
+        ] {
+            let mut store = store("paris", 1);
+            store.set_time(1_000_000);
+            store.set_policy(policy.parse().unwrap(), 5);
+            say(&mut store, "SET a 1");
+            let payload = payload(&mut store, "a");
+            call(&mut store, &[b"RESTORE", b"b", b"0", &payload, option.as_bytes(), b"200"]);
+            assert_eq!(say(&mut store, read), Reply::Integer(200), "{policy}");
+        }
+    }
+
+    #[test]
+    fn damaged_and_hostile_payloads_are_refused() {
+        let (mut store, mut rng) = (store("paris", 1), Rng::with_seed(1));
+        let damaged = Reply::Error("ERR DUMP payload version or checksum are wrong".into());
+        for (write, read) in KEYS {
+            say(&mut store, write);
+            let payload = payload(&mut store, read.split(' ').nth(1).unwrap());
+            for at in 0..payload.len() {
+                let mut wrong = payload.clone();
+                wrong[at] ^= 1 << rng.u8(0..8);
+                assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &wrong]), damaged);
+                assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &payload[..at]]), damaged);
+            }
+            // With a valid checksum, each part can be wrong.
+            for _ in 0..2000 {
+                let mut content = payload[..payload.len() - 10].to_vec();
+                for _ in 0..rng.usize(1..4) {
+                    let at = rng.usize(0..content.len());
+                    content[at] = rng.u8(..);
+                }
+                content.truncate(content.len() - rng.usize(0..3).min(content.len() - 1));
+                call(&mut store, &[b"RESTORE", b"new", b"0", &seal_dump(content, VERSION), b"REPLACE"]);
+                let kept = say(&mut store, "DUMP new");
+                assert!(matches!(kept, Reply::Bulk(_) | Reply::Null), "{kept:?}");
+            }
+        }
+        // A number of elements that the payload does not have.
+        let huge = seal_dump(vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'], VERSION);
+        let malformed = Reply::Error("ERR Bad data format".into());
+        assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &huge]), malformed);
+    }
+}

@@ -1,0 +1,281 @@
+//! Commands for keys of any type.
+
+#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
+
+use super::databases::{SAME, database};
+use crate::collections::block::ENTRIES;
+use crate::keyspace::{Content, NEVER};
+use crate::protocol::{Arguments, Failure, Output, Result, Scan, Scanned, fits, integer, integer_of, is};
+use crate::store::{Store, real_expiry};
+use crate::types::{AnyPart, ENTRY, Kind, Typed};
+
+pub(crate) fn del(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let mut removed = 0;
+    for key in arguments {
+        if store.get(key).is_some() {
+            store.clear(key);
+            removed += 1;
+        }
+    }
+    out.integer(removed);
+    Ok(())
+}
+
+pub(crate) fn exists(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let there = arguments.iter().filter(|key| store.get(key).is_some()).count();
+    out.integer(i64::try_from(there).unwrap_or(i64::MAX));
+    Ok(())
+}
+
+pub(crate) fn type_of(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.status(store.get(arguments[0]).and_then(Content::kind).map_or("none", Kind::name));
+    Ok(())
+}
+
+pub(crate) fn randomkey(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (table, cells) = (store.keys.table(), store.cells_here());
+    let shows = |cell: &u32| {
+        table.at(*cell).is_some_and(|(name, _)| store.key_of(name).is_some() && store.get(name).is_some())
+    };
+    let mut rng = store.rng.clone();
+    let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
+    // Nearly all keys are hidden or removed.
+    let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
+    match cell.and_then(|cell| store.key_of(table.at(cell)?.0)) {
+        Some(key) => out.bulk(key),
+        None => out.null(),
+    }
+    store.rng = rng;
+    Ok(())
+}
+
+pub(crate) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let matching =
+        |name| store.key_of(name).filter(|key| fits(arguments[0], key) && store.get(name).is_some());
+    let found: Vec<_> =
+        store.cells_here().from(0).filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect();
+    out.array(found.len());
+    for key in &found {
+        out.bulk(key);
+    }
+    Ok(())
+}
+
+pub(crate) fn scan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let mut scan = Scan::parse(arguments[0], &arguments[1..], Scanned::Keys)?;
+    let is_shown = |name: &[u8]| store.key_of(name).is_some() && store.get(name).is_some();
+    // The pattern is for the key, not for its stored name.
+    let pattern = scan.pattern.take();
+    let (next, mut found) = scan.page(store.keys.table(), store.cells_here(), |name, _| is_shown(name));
+    if let Some(wanted) = scan.kind {
+        found.retain(|(name, _)| {
+            store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
+        });
+    }
+    out.array(2);
+    out.bulk(next.to_string().as_bytes());
+    let keys = found.into_iter().filter_map(|(name, _)| store.key_of(name));
+    let keys: Vec<_> = keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect();
+    out.array(keys.len());
+    for key in &keys {
+        out.bulk(key);
+    }
+    Ok(())
+}
+
+/// `OBJECT ENCODING|REFCOUNT|IDLETIME|FREQ key`. Without a policy for full memory, the idle time is 0.
+pub(crate) fn object(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if is(arguments[0], "help") {
+        out.lines(&[
+            "OBJECT <subcommand> <key>. Subcommands are:",
+            "ENCODING",
+            "FREQ",
+            "IDLETIME",
+            "REFCOUNT",
+        ]);
+        return Ok(());
+    }
+    let names = ["object|encoding", "object|freq", "object|idletime", "object|refcount"];
+    let name = names.into_iter().find(|name| is(arguments[0], &name["object|".len()..]));
+    let name = name.ok_or_else(|| Failure::unknown_subcommand("OBJECT", arguments[0]))?;
+    let [_, key] = arguments else { return Err(Failure::wrong_number(name)) };
+    let Some(content) = store.get(key) else {
+        out.null();
+        return Ok(());
+    };
+    match name {
+        "object|encoding" => out.bulk(content.encoding(&store.incarnations).as_bytes()),
+        "object|refcount" => out.integer(1),
+        "object|idletime" if !store.keys.counts_uses() => {
+            out.integer(i64::try_from(store.keys.idle(key) / 1000).unwrap_or(i64::MAX));
+        }
+        "object|freq" if store.keys.counts_uses() => out.integer(store.keys.frequency(key).into()),
+        "object|idletime" => return Err(Failure::NO_TIMES),
+        _ => return Err(Failure::NO_COUNTS),
+    }
+    Ok(())
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
+/// `SAMPLES 0`, and in a small key, all of them count.
+pub(crate) fn memory(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if !is(arguments[0], "usage") {
+        return Err(Failure::unknown_subcommand("MEMORY", arguments[0]));
+    }
+    let (key, samples) = match arguments {
+        [_, key] => (key, ENTRIES),
+        [_, key, arg, count] if is(arg, "samples") => match usize::try_from(integer(count)?) {
+            Ok(0) => (key, usize::MAX),
+            Ok(samples) => (key, samples.max(ENTRIES)),
+            Err(_) => return Err(Failure::SYNTAX),
+        },
+        [_] => return Err(Failure::wrong_number("memory|usage")),
+        _ => return Err(Failure::SYNTAX),
+    };
+    let Some(content) = store.get(key) else {
+        out.null();
+        return Ok(());
+    };
+    let size = match content.shown_part() {
+        Some(part) => part.memory(&store.incarnations, samples),
+        None => content.text(&store.incarnations).map_or(0, |text| text.len()),
+    };
+    integer_of(ENTRY + key.len() + size, out);
+    Ok(())
+}
+
+/// The content that readers see under a key, for `COPY` and `RENAME`.
+pub(crate) struct Plain {
+    value: Value,
+    expiry: u64,
+}
+
+enum Value {
+    String(Vec<u8>),
+    Other(AnyPart),
+}
+
+impl Plain {
+    pub(crate) fn of(store: &Store, key: &[u8]) -> Option<Self> {
+        let content = store.get(key)?;
+        let part = match content {
+            Content::Tallies(_) => None,
+            Content::Hash(fields) => Some(fields.clone().into_any()),
+            Content::Set(members) => Some(members.clone().into_any()),
+            Content::SortedSet(scores) => Some(scores.clone().into_any()),
+            Content::List(list) => Some(list.clone().into_any()),
+            Content::Object(object) => object.shown_part().cloned(),
+        };
+        let value = match part {
+            Some(part) => Value::Other(part),
+            None => Value::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
+        };
+        Some(Self { value, expiry: content.expiry() })
+    }
+
+    /// Replaces the content of a key.
+    pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
+        empty(store, key);
+        match &self.value {
+            Value::String(value) => store.write(key, value, false),
+            Value::Other(part) => part.write_to(store, key),
+        }
+        store.renew_stock(key);
+        if self.expiry != NEVER {
+            store.expire_at(key, real_expiry(self.expiry));
+        }
+    }
+}
+
+/// Replaces the content of a key with that of another one. Returns false if that one has none.
+pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
+    Plain::of(store, from).map(|content| content.write_to(store, to)).is_some()
+}
+
+/// Does the same, and removes the other key.
+pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bool> {
+    store.check_stock_stays(from)?;
+    let exists = copy_key(store, from, to);
+    if exists {
+        store.clear(from);
+    }
+    Ok(exists)
+}
+
+/// Removes the content of a key, so that new content can follow.
+pub(crate) fn empty(store: &mut Store, key: &[u8]) {
+    if store.keys.table().find(key).is_some() {
+        store.clear(key);
+        store.refresh(key);
+    }
+}
+
+pub(crate) fn rename(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    if arguments[0] != arguments[1] {
+        rename_key(store, arguments[0], arguments[1])?;
+    }
+    out.status("OK");
+    Ok(())
+}
+
+pub(crate) fn renamenx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    let free = store.get(arguments[1]).is_none();
+    if free {
+        rename_key(store, arguments[0], arguments[1])?;
+    }
+    out.integer(i64::from(free));
+    Ok(())
+}
+
+pub(crate) fn copy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (mut replaces, mut to) = (false, arguments[1].to_vec());
+    let mut rest = arguments[2..].iter();
+    while let Some(option) = rest.next() {
+        match () {
+            () if is(option, "replace") => replaces = true,
+            () if is(option, "db") => {
+                let other = database(rest.next().ok_or(Failure::SYNTAX)?)?;
+                to = store.name_in(other, arguments[1]).map_err(Failure::new)?;
+            }
+            () => return Err(Failure::SYNTAX),
+        }
+    }
+    if arguments[0] == to {
+        return Err(SAME);
+    }
+    let allowed = replaces || store.get(&to).is_none();
+    out.integer(i64::from(allowed && copy_key(store, arguments[0], &to)));
+    Ok(())
+}
+
+/// `QUIPU.EXPLAIN key`: lists the types of a key and the concurrent values of its string. Readers see the first of
+/// each.
+pub(crate) fn explain(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(content) = store.get(arguments[0]) else {
+        out.null();
+        return Ok(());
+    };
+    let (kinds, values) = match content {
+        Content::Object(object) => {
+            (object.kinds().collect::<Vec<_>>(), object.candidates(&store.incarnations))
+        }
+        _ => (
+            content.kind().into_iter().collect(),
+            content.shown(&store.incarnations).to_bytes().into_iter().collect(),
+        ),
+    };
+    out.map(2);
+    out.bulk(b"types");
+    out.array(kinds.len());
+    for kind in &kinds {
+        out.bulk(kind.name().as_bytes());
+    }
+    out.bulk(b"values");
+    out.array(values.len());
+    for value in &values {
+        out.bulk(value);
+    }
+    Ok(())
+}

@@ -1,0 +1,233 @@
+//! `SORT`: the elements of a list, set or sorted set, by themselves or by the values of other keys.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use crate::database::RESERVED;
+use crate::keyspace::Content;
+use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, float, integer, integer_of, is};
+use crate::store::Store;
+use crate::types::string::value::LONGEST;
+use crate::types::{ENTRY, Kind, List, Members, SortedSet};
+
+/// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
+const MAX_COPIED: usize = LONGEST;
+
+const TOO_LARGE: Failure =
+    Failure::new("ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len");
+
+/// The options of `SORT`.
+struct Sort<'a> {
+    /// The pattern of the keys with the values by which elements are compared.
+    by: Option<&'a [u8]>,
+    /// The patterns of the keys with the values of the reply.
+    gets: Vec<&'a [u8]>,
+    limit: (i64, i64),
+    is_descending: bool,
+    is_alphabetic: bool,
+    target: Option<&'a [u8]>,
+}
+
+impl<'a> Sort<'a> {
+    fn parse(mut args: &[&'a [u8]], can_store: bool) -> Result<Self> {
+        let mut sort = Self {
+            by: None,
+            gets: Vec::new(),
+            limit: (0, -1),
+            is_descending: false,
+            is_alphabetic: false,
+            target: None,
+        };
+        while let Some((option, rest)) = args.split_first() {
+            args = rest;
+            match rest {
+                _ if is(option, "asc") => sort.is_descending = false,
+                _ if is(option, "desc") => sort.is_descending = true,
+                _ if is(option, "alpha") => sort.is_alphabetic = true,
+                [offset, count, ..] if is(option, "limit") => {
+                    sort.limit = (integer(offset)?, integer(count)?);
+                    args = &rest[2..];
+                }
+                [arg, after @ ..] => {
+                    match () {
+                        () if is(option, "by") => sort.by = Some(arg),
+                        () if is(option, "get") => sort.gets.push(arg),
+                        () if is(option, "store") && can_store => sort.target = Some(arg),
+                        () => return Err(Failure::SYNTAX),
+                    }
+                    args = after;
+                }
+                [] => return Err(Failure::SYNTAX),
+            }
+        }
+        Ok(sort)
+    }
+
+    /// Returns the selected elements in their order.
+    fn run<'b>(&self, store: &'b Store, key: &[u8]) -> Result<Vec<&'b [u8]>> {
+        let by = self.by.filter(|pattern| pattern.contains(&b'*'));
+        let keeps_order = self.by.is_some() && by.is_none();
+        let from = usize::try_from(self.limit.0).unwrap_or(0);
+        let count = usize::try_from(self.limit.1).unwrap_or(usize::MAX);
+        let Some(content) = store.get(key) else { return Ok(Vec::new()) };
+        if keeps_order && content.kind() != Some(Kind::Set) {
+            let mut elements = elements(content, |len| {
+                let (from, until) = (from.min(len), from.saturating_add(count).min(len));
+                if self.is_descending { len - until..len - from } else { from..until }
+            })?;
+            if self.is_descending {
+                elements.reverse();
+            }
+            return Ok(elements);
+        }
+        let elements = elements(content, |len| 0..len)?;
+        let elements = sorted(store, elements, by, self.is_alphabetic || keeps_order, self.is_descending)?;
+        Ok(elements.into_iter().skip(from).take(count).collect())
+    }
+
+    /// Returns the parts of the result. Each is looked up when the iterator reaches it.
+    fn parts<'b>(
+        &self,
+        store: &'b Store,
+        elements: &[&'b [u8]],
+    ) -> impl Iterator<Item = Option<Cow<'b, [u8]>>> {
+        elements.iter().flat_map(move |element| {
+            let own = self.gets.is_empty().then_some(Some(Cow::Borrowed(*element)));
+            own.into_iter().chain(self.gets.iter().map(move |pattern| find(store, pattern, element)))
+        })
+    }
+
+    /// Replies with the result.
+    fn write(&self, store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
+        let elements = self.run(store, key)?;
+        out.array(elements.len().saturating_mul(self.gets.len().max(1)));
+        for part in self.parts(store, &elements) {
+            if out.is_full() {
+                break;
+            }
+            bulk_or_null(part.as_deref(), out);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the elements of a key. `indexes` selects some of a list or a sorted set, by its length.
+fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
+    match content.kind() {
+        Some(Kind::Set) => Ok(content.part().into_iter().flat_map(Members::names).collect()),
+        Some(Kind::SortedSet) => {
+            let members =
+                content.part().into_iter().flat_map(|set: &SortedSet| set.range(indexes(set.len())));
+            Ok(members.map(|(member, _)| member).collect())
+        }
+        Some(Kind::List) => {
+            Ok(content.part().into_iter().flat_map(|list: &List| list.range(indexes(list.len()))).collect())
+        }
+        _ => Err(Failure::WRONG_TYPE),
+    }
+}
+
+/// A value by which elements are compared.
+#[derive(PartialEq, PartialOrd)]
+enum Weight<'a> {
+    Text(Option<Cow<'a, [u8]>>),
+    Number(f64),
+}
+
+fn sorted<'a>(
+    store: &'a Store,
+    elements: Vec<&'a [u8]>,
+    by: Option<&[u8]>,
+    is_alphabetic: bool,
+    is_descending: bool,
+) -> Result<Vec<&'a [u8]>> {
+    let (mut weighed, mut copied) = (Vec::with_capacity(elements.len()), 0);
+    for element in elements {
+        let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, pattern, element));
+        let weight = if is_alphabetic {
+            copied += if let Some(Cow::Owned(snapshot)) = &value { snapshot.len() } else { 0 };
+            if copied > MAX_COPIED {
+                return Err(TOO_LARGE);
+            }
+            Weight::Text(value)
+        } else {
+            Weight::Number(value.map_or(Ok(0.0), |value| number(&value))?)
+        };
+        weighed.push((weight, element));
+    }
+    weighed.sort_by(|one, other| {
+        let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
+        let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(other.1)) };
+        if is_descending { order.reverse() } else { order }
+    });
+    Ok(weighed.into_iter().map(|(_, element)| element).collect())
+}
+
+fn number(text: &[u8]) -> Result<f64> {
+    let number = if text.is_empty() { Some(0.0) } else { float(text.trim_ascii_start()) };
+    number.ok_or(Failure::new("ERR One or more scores can't be converted into double"))
+}
+
+/// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key, `->` comes before a
+/// field of a hash, and `#` stands for the element itself.
+fn find<'a>(store: &'a Store, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, [u8]>> {
+    if pattern == b"#" {
+        return Some(Cow::Owned(element.to_vec()));
+    }
+    let (before, mut after) = pattern.split_at(pattern.iter().position(|byte| *byte == b'*')?);
+    after = &after[1..];
+    let arrow = after.windows(2).position(|bytes| bytes == b"->").filter(|at| at + 2 < after.len());
+    let field = arrow.map(|at| &after[at + 2..]);
+    let key = [before, element, &after[..arrow.unwrap_or(after.len())]].concat();
+    if key.starts_with(RESERVED) {
+        return None;
+    }
+    let key = store.name_of(&key);
+    match field {
+        None => store.string(&key).ok()?,
+        Some(field) => store.field(&key, field).ok()??.to_bytes(),
+    }
+}
+
+/// Returns the position of the key after the last `STORE`.
+pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
+    let (mut at, mut target) = (1, None);
+    while let Some(option) = arguments.get(at) {
+        let used = match () {
+            () if is(option, "limit") => 2,
+            () if is(option, "by") || is(option, "get") => 1,
+            () if is(option, "store") => {
+                target = Some(at + 1).filter(|at| *at < arguments.len());
+                1
+            }
+            () => 0,
+        };
+        at += 1 + used;
+    }
+    target
+}
+
+pub(crate) fn sort(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let sort = Sort::parse(&arguments[1..], true)?;
+    let Some(target) = sort.target else { return sort.write(store, arguments[0], out) };
+    let elements = sort.run(store, arguments[0])?;
+    if !sort.gets.is_empty() {
+        let mut sizes = sort.parts(store, &elements).map(|part| ENTRY + part.map_or(0, |part| part.len()));
+        sizes.try_fold(MAX_COPIED, usize::checked_sub).ok_or(TOO_LARGE)?;
+    }
+    let values: Vec<_> =
+        sort.parts(store, &elements).map(|part| part.unwrap_or_default().into_owned()).collect();
+    if store.keys.table().find(target).is_some() {
+        store.clear(target);
+    }
+    if !values.is_empty() {
+        store.push(target, false, &values.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
+    }
+    integer_of(values.len(), out);
+    Ok(())
+}
+
+pub(crate) fn sort_ro(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    Sort::parse(&arguments[1..], false)?.write(store, arguments[0], out)
+}

@@ -1,0 +1,462 @@
+//! The content of a key: increments of a counter in a compact form, or an object.
+//!
+//! | content | bytes in the table | further bytes |
+//! |---|---|---|
+//! | counter with one writer | 17 | none |
+//! | counter with 2, 3 or 4 writers | 5 | 17 for each writer |
+//! | counter with more writers | 5 | 17 for each writer, 16, and those of the allocator |
+//! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::types::Block), a chunk or a table |
+//! | everything else | 5 | an [`Object`] |
+//!
+//! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs an object if it has a
+//! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`Packed`].
+
+use std::any::Any;
+use std::borrow::Cow;
+use std::ops::Range;
+
+use super::expiries::NEVER;
+use super::object::{Image, MoreImage, Object, chunk_of};
+use crate::causal::{Incarnation, Incarnations};
+use crate::collections::Slab;
+use crate::collections::block::COPIED;
+use crate::number::{Number, parse_integer};
+use crate::types::counter::tally::Packed;
+use crate::types::string::{Increments, Scalar, Shown, Text};
+use crate::types::{AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
+
+/// The part of a key that the table stores.
+#[derive(Clone, Copy)]
+pub(crate) enum Short {
+    /// A counter with one writer.
+    Here(Packed),
+    /// The rest is in the [`Contents`] under this cell.
+    Elsewhere(Form, [u8; 4]),
+}
+
+/// The kind of content that is not in the table.
+#[derive(Clone, Copy)]
+pub(crate) enum Form {
+    Two,
+    Three,
+    Four,
+    Many,
+    Hash,
+    Set,
+    SortedSet,
+    List,
+    Object,
+}
+
+/// The contents that are not in the table.
+#[derive(Clone, Default)]
+pub(crate) struct Contents {
+    two: Slab<Option<[Packed; 2]>>,
+    three: Slab<Option<[Packed; 3]>>,
+    four: Slab<Option<[Packed; 4]>>,
+    many: Slab<Option<Box<[Packed]>>>,
+    hashes: Slab<Fields>,
+    sets: Slab<Members>,
+    scores: Slab<SortedSet>,
+    lists: Slab<List>,
+    objects: Slab<Option<Box<Object>>>,
+}
+
+/// The content of a key, for readers.
+#[derive(Clone, Copy)]
+pub(crate) enum Content<'a> {
+    /// A counter: the sum of each writer.
+    Tallies(&'a [Packed]),
+    /// A hash, and nothing else.
+    Hash(&'a Fields),
+    /// A set, and nothing else.
+    Set(&'a Members),
+    /// A sorted set, and nothing else.
+    SortedSet(&'a SortedSet),
+    /// A list, and nothing else.
+    List(&'a List),
+    Object(&'a Object),
+}
+
+impl Contents {
+    /// Returns the content of an entry of the table.
+    #[inline]
+    pub(crate) fn get<'a>(&'a self, short: &'a Short) -> Option<Content<'a>> {
+        let (form, cell) = match short {
+            Short::Here(tally) => return Some(Content::Tallies(std::slice::from_ref(tally))),
+            Short::Elsewhere(form, cell) => (form, u32::from_le_bytes(*cell)),
+        };
+        Some(match form {
+            Form::Two => Content::Tallies(self.two.get(cell)?.as_ref()?),
+            Form::Three => Content::Tallies(self.three.get(cell)?.as_ref()?),
+            Form::Four => Content::Tallies(self.four.get(cell)?.as_ref()?),
+            Form::Many => Content::Tallies(self.many.get(cell)?.as_ref()?),
+            Form::Hash => Content::Hash(self.hashes.get(cell)?),
+            Form::Set => Content::Set(self.sets.get(cell)?),
+            Form::SortedSet => Content::SortedSet(self.scores.get(cell)?),
+            Form::List => Content::List(self.lists.get(cell)?),
+            Form::Object => Content::Object(self.objects.get(cell)?.as_deref()?),
+        })
+    }
+
+    /// Returns the increments of a counter without an object.
+    #[inline]
+    pub(crate) fn tallies_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [Packed]> {
+        match short {
+            Short::Here(tally) => Some(std::slice::from_mut(tally)),
+            Short::Elsewhere(form, cell) => {
+                let cell = u32::from_le_bytes(*cell);
+                match form {
+                    Form::Two => self.two.get_mut(cell)?.as_mut().map(<[_; 2]>::as_mut_slice),
+                    Form::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
+                    Form::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
+                    Form::Many => self.many.get_mut(cell)?.as_deref_mut(),
+                    Form::Hash | Form::Set | Form::SortedSet | Form::List | Form::Object => None,
+                }
+            }
+        }
+    }
+
+    pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
+        match short {
+            Short::Elsewhere(Form::Object, cell) => {
+                self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a hash, if there is nothing else under its key.
+    pub(crate) fn hash_mut(&mut self, short: Short) -> Option<&mut Fields> {
+        match short {
+            Short::Elsewhere(Form::Hash, cell) => self.hashes.get_mut(u32::from_le_bytes(cell)),
+            _ => None,
+        }
+    }
+
+    /// Returns a set, if there is nothing else under its key.
+    pub(crate) fn set_mut(&mut self, short: Short) -> Option<&mut Members> {
+        match short {
+            Short::Elsewhere(Form::Set, cell) => self.sets.get_mut(u32::from_le_bytes(cell)),
+            _ => None,
+        }
+    }
+
+    /// Returns a sorted set, if there is nothing else under its key.
+    pub(crate) fn scores_mut(&mut self, short: Short) -> Option<&mut SortedSet> {
+        match short {
+            Short::Elsewhere(Form::SortedSet, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
+            _ => None,
+        }
+    }
+
+    /// Returns a list, if there is nothing else under its key.
+    pub(crate) fn list_mut(&mut self, short: Short) -> Option<&mut List> {
+        match short {
+            Short::Elsewhere(Form::List, cell) => self.lists.get_mut(u32::from_le_bytes(cell)),
+            _ => None,
+        }
+    }
+
+    /// Stores the sums of a counter's writers.
+    pub(crate) fn insert_tallies(&mut self, tallies: &[Packed]) -> Short {
+        let (form, cell) = match *tallies {
+            [one] => return Short::Here(one),
+            [a, b] => (Form::Two, self.two.insert(Some([a, b]))),
+            [a, b, c] => (Form::Three, self.three.insert(Some([a, b, c]))),
+            [a, b, c, d] => (Form::Four, self.four.insert(Some([a, b, c, d]))),
+            _ => (Form::Many, self.many.insert(Some(tallies.into()))),
+        };
+        Short::Elsewhere(form, cell.to_le_bytes())
+    }
+
+    /// Stores an object, in a more compact form if that is possible.
+    pub(crate) fn insert(&mut self, mut object: Box<Object>) -> Short {
+        if let Some(tallies) = object.tallies() {
+            return self.insert_tallies(&tallies);
+        }
+        let kind = object.only_part();
+        if kind == Some(Kind::Hash)
+            && let Some(fields) = object.parts.find_mut()
+        {
+            return self.insert_hash(std::mem::take(fields));
+        }
+        if kind == Some(Kind::Set)
+            && let Some(members) = object.parts.find_mut()
+        {
+            return self.insert_set(std::mem::take(members));
+        }
+        if kind == Some(Kind::SortedSet)
+            && let Some(scores) = object.parts.find_mut()
+        {
+            return self.insert_scores(std::mem::take(scores));
+        }
+        if kind == Some(Kind::List)
+            && let Some(list) = object.parts.find_mut()
+        {
+            return self.insert_list(std::mem::take(list));
+        }
+        Short::Elsewhere(Form::Object, self.objects.insert(Some(object)).to_le_bytes())
+    }
+
+    pub(crate) fn insert_hash(&mut self, fields: Fields) -> Short {
+        Short::Elsewhere(Form::Hash, self.hashes.insert(fields).to_le_bytes())
+    }
+
+    pub(crate) fn insert_set(&mut self, members: Members) -> Short {
+        Short::Elsewhere(Form::Set, self.sets.insert(members).to_le_bytes())
+    }
+
+    pub(crate) fn insert_scores(&mut self, scores: SortedSet) -> Short {
+        Short::Elsewhere(Form::SortedSet, self.scores.insert(scores).to_le_bytes())
+    }
+
+    pub(crate) fn insert_list(&mut self, list: List) -> Short {
+        Short::Elsewhere(Form::List, self.lists.insert(list).to_le_bytes())
+    }
+
+    /// Frees what an entry of the table refers to.
+    pub(crate) fn free(&mut self, short: Short) {
+        if let Short::Elsewhere(form, cell) = short {
+            let cell = u32::from_le_bytes(cell);
+            match form {
+                Form::Two => _ = self.two.take(cell),
+                Form::Three => _ = self.three.take(cell),
+                Form::Four => _ = self.four.take(cell),
+                Form::Many => _ = self.many.take(cell),
+                Form::Hash => _ = self.hashes.take(cell),
+                Form::Set => _ = self.sets.take(cell),
+                Form::SortedSet => _ = self.scores.take(cell),
+                Form::List => _ = self.lists.take(cell),
+                Form::Object => _ = self.objects.take(cell),
+            }
+        }
+    }
+
+    /// Returns the size of the allocated cells that have no content.
+    pub(crate) fn spare(&self) -> usize {
+        let counters = self.two.spare() + self.three.spare() + self.four.spare() + self.many.spare();
+        let parts = self.hashes.spare() + self.sets.spare() + self.scores.spare() + self.lists.spare();
+        counters + parts + self.objects.spare()
+    }
+
+    /// Takes the content of an entry of the table out as an object.
+    #[expect(clippy::unnecessary_box_returns, reason = "most objects are already in a box")]
+    pub(crate) fn take(&mut self, short: Short) -> Box<Object> {
+        if let Short::Elsewhere(form, cell) = short {
+            let cell = u32::from_le_bytes(cell);
+            match form {
+                Form::Object => return self.objects.take(cell).unwrap_or_default(),
+                Form::Hash => return Object::of_part(self.hashes.take(cell)).into(),
+                Form::Set => return Object::of_part(self.sets.take(cell)).into(),
+                Form::SortedSet => return Object::of_part(self.scores.take(cell)).into(),
+                Form::List => return Object::of_part(self.lists.take(cell)).into(),
+                _ => {}
+            }
+        }
+        let object = self.get(&short).map(|content| content.to_object().into_owned()).unwrap_or_default();
+        self.free(short);
+        Box::new(object)
+    }
+}
+
+#[cfg(test)]
+impl Contents {
+    /// Puts all small hashes, sets and sorted sets into tables.
+    pub(crate) fn spread(&mut self, seed: u64) {
+        self.hashes.iter_mut().for_each(|fields| fields.spread(seed));
+        self.sets.iter_mut().for_each(|members| members.spread(seed));
+        self.scores.iter_mut().for_each(|scores| scores.spread(seed));
+        let objects = self.objects.iter_mut().flatten();
+        objects.for_each(|object| object.change_all_parts(|part| part.spread(seed)));
+    }
+
+    /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
+    pub(crate) fn blocks(&self) -> [usize; 3] {
+        let hashes = self.hashes.iter().filter(|fields| fields.table().is_none() && !fields.is_empty());
+        let sets = self.sets.iter().filter(|set| set.table().is_none() && !set.is_empty());
+        let scores = self.scores.iter().filter(|scores| scores.table().is_none() && !scores.is_empty());
+        [hashes.count(), sets.count(), scores.count()]
+    }
+}
+
+impl<'a> Content<'a> {
+    pub(crate) fn is_alive(self) -> bool {
+        self.kind().is_some()
+    }
+
+    pub(crate) fn kind(self) -> Option<Kind> {
+        match self {
+            Self::Tallies(_) => Some(Kind::String),
+            Self::Hash(fields) => fields.is_shown().then_some(Kind::Hash),
+            Self::Set(members) => members.is_shown().then_some(Kind::Set),
+            Self::SortedSet(scores) => scores.is_shown().then_some(Kind::SortedSet),
+            Self::List(list) => list.is_shown().then_some(Kind::List),
+            Self::Object(object) => object.kind(),
+        }
+    }
+
+    /// Returns the part that readers see, unless that is the string.
+    pub(crate) fn shown_part(self) -> Option<&'a dyn Part> {
+        match self {
+            Self::Tallies(_) => None,
+            Self::Hash(fields) => Some(fields),
+            Self::Set(members) => Some(members),
+            Self::SortedSet(scores) => Some(scores),
+            Self::List(list) => Some(list),
+            Self::Object(object) => object.shown_part().map(|part| &**part),
+        }
+    }
+
+    /// Returns the content of one type, unless that is the string.
+    #[inline]
+    pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
+        match self {
+            Self::Tallies(_) => None,
+            Self::Hash(fields) => (fields as &dyn Any).downcast_ref(),
+            Self::Set(members) => (members as &dyn Any).downcast_ref(),
+            Self::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
+            Self::List(list) => (list as &dyn Any).downcast_ref(),
+            Self::Object(object) => object.part(),
+        }
+    }
+
+    /// Returns the string, or a field of the hash if it has sums of a counter.
+    pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
+        match self {
+            Self::Tallies(tallies) => at.field.is_none().then(|| Cow::Owned(Scalar::of_tallies(tallies))),
+            Self::Hash(fields) => fields.counter(at.field?),
+            Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
+            Self::Object(object) => object.counter_at(at),
+        }
+    }
+
+    /// Returns the sum to which an incarnation's next increment adds.
+    pub(crate) fn own_increments(self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
+        match self {
+            Self::Object(object) => object.own_increments(at, incarnation),
+            Self::Hash(fields) => fields.increments_of(at.field?, incarnation),
+            _ => self.counter_at(at)?.increments_of(incarnation).cloned(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn expiry(self) -> u64 {
+        match self {
+            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => NEVER,
+            Self::Object(object) => object.expiry(),
+        }
+    }
+
+    /// Reads the memory that most commands on the string, or on one field or member, need. Returns a number that depends on it.
+    #[inline]
+    pub(crate) fn touch(self, name: &[u8]) -> u64 {
+        match self {
+            Self::Object(object) => object.expiry() ^ object.scalar.touch(),
+            Self::Hash(fields) => fields.table().and_then(|table| table.get(name)).map_or(0, Scalar::touch),
+            Self::Set(members) => members.table().and_then(|table| table.find(name)).map_or(0, u64::from),
+            _ => 0,
+        }
+    }
+
+    /// Returns the string, as readers see it.
+    pub(crate) fn shown(self, incarnations: &Incarnations) -> Shown<'a> {
+        match self {
+            Self::Tallies(tallies) => {
+                Shown::Sum(Number::from(tallies.iter().map(Packed::total).sum::<i64>()))
+            }
+            Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Shown::Nothing,
+            Self::Object(object) => object.shown(incarnations),
+        }
+    }
+
+    /// Returns the same string, for readers of its length or of a part.
+    pub(crate) fn text(self, incarnations: &Incarnations) -> Option<Text<'a>> {
+        let changed = self.object().and_then(|object| object.scalar.changed_text(incarnations));
+        changed.or_else(|| self.shown(incarnations).to_bytes().map(Text::Whole))
+    }
+
+    /// Returns the object, if the content is one.
+    pub(crate) const fn object(self) -> Option<&'a Object> {
+        match self {
+            Self::Object(object) => Some(object),
+            _ => None,
+        }
+    }
+
+    /// Returns the content as an object.
+    pub(crate) fn to_object(self) -> Cow<'a, Object> {
+        match self {
+            Self::Tallies(tallies) => Cow::Owned(Object::of_tallies(tallies)),
+            Self::Hash(fields) => Cow::Owned(Object::of_part(fields.clone())),
+            Self::Set(members) => Cow::Owned(Object::of_part(members.clone())),
+            Self::SortedSet(scores) => Cow::Owned(Object::of_part(scores.clone())),
+            Self::List(list) => Cow::Owned(Object::of_part(list.clone())),
+            Self::Object(object) => Cow::Borrowed(object),
+        }
+    }
+
+    /// Returns how much of the content the next chunk of a snapshot takes, as [`chunk_of`] does.
+    pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
+        match self {
+            Self::Object(object) => object.chunk(from, room),
+            _ => chunk_of(&self.shown_part().into_iter(), COPIED, from, room),
+        }
+    }
+
+    /// Returns the content with a range of cells, for a snapshot of the store.
+    pub(crate) fn copied(self, cells: &Range<u32>) -> Image<'a> {
+        let rest = Image::default();
+        match self {
+            Self::Object(object) => object.copied(cells),
+            Self::Tallies(tallies) => Image { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
+            Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
+            Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
+            Self::SortedSet(_) | Self::List(_) => rest,
+        }
+    }
+
+    /// Returns the rest of this content, if there is any.
+    pub(crate) fn more_image(self, cells: &Range<u32>, incarnations: &Incarnations) -> Option<MoreImage<'a>> {
+        let part = match self {
+            Self::Object(object) => return object.more_image(cells, incarnations),
+            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) => return None,
+            Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.copied(cells.clone())),
+            Self::List(list) => AnySnapshot::List(list.copied(cells.clone())),
+        };
+        Some(MoreImage { parts: vec![part], ..MoreImage::default() })
+    }
+
+    /// The content without anything that depends on the site.
+    #[cfg(test)]
+    pub(crate) fn dump(self, incarnations: &Incarnations) -> String {
+        self.to_object().dump(incarnations)
+    }
+
+    /// Returns the representation that Redis would choose with its default settings.
+    pub(crate) fn encoding(self, incarnations: &Incarnations) -> &'static str {
+        if let Some(part) = self.shown_part() {
+            return part.encoding(incarnations);
+        }
+        match self.text(incarnations).filter(|text| text.len() <= 44) {
+            Some(text) if parse_integer(&text.get(0..text.len())).is_some() => "int",
+            Some(_) => "embstr",
+            None => "raw",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collections::name::Name;
+
+    #[test]
+    fn keys_and_counters_have_the_documented_sizes() {
+        assert_eq!(size_of::<Short>(), 17);
+        assert_eq!(size_of::<Option<(Name, Short)>>(), 38);
+        assert_eq!(size_of::<Option<[Packed; 2]>>(), 34);
+        let sizes = [size_of::<Fields>(), size_of::<Members>(), size_of::<SortedSet>(), size_of::<List>()];
+        assert_eq!(sizes, [16; 4]);
+    }
+}

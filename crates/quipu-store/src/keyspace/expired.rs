@@ -1,0 +1,256 @@
+//! Values that an expiry hides while newer ones under the same key are shown.
+//!
+//! A key that has expired can get new values before all sites know that it has. The older ones are then set aside, so that
+//! reads and counts need not look at them. They stay until no site can have prolonged them. If one has, both parts are joined
+//! again.
+//!
+//! All values before one expiry are set aside: the last one that counts and after which a value was written. This depends
+//! only on the known changes, and not on a clock.
+
+use serde_bytes::Bytes;
+
+use super::expiries::NEVER;
+use super::object::Object;
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::types::change::FreedIncrements;
+use crate::types::string::{Increments, Scalar};
+use crate::types::{AnyPart, Fields, Members, Parts, Target};
+
+/// Hidden values of a key.
+#[derive(Clone, Default)]
+pub(crate) struct Expired {
+    /// The expiry that hides them.
+    pub(crate) until: u64,
+    /// The values, without expiries.
+    pub(crate) content: Object,
+}
+
+impl Object {
+    /// Returns the expiry before which all values are set aside, or 0.
+    #[inline]
+    pub(crate) fn hidden_until(&self) -> u64 {
+        self.expired.as_ref().map_or(0, |expired| expired.until)
+    }
+
+    /// Returns a time after which something can be left that no site needs any more, or 0: hidden values beside newer ones,
+    /// or marks.
+    pub(crate) fn lazy_free(&self) -> u64 {
+        if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
+    }
+
+    /// Returns the last expiry that has passed, or 0.
+    pub(crate) fn passed(&self, now: u64) -> u64 {
+        self.expiries.last(now).max(self.hidden_until())
+    }
+
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
+    pub(crate) fn kept(&self, passed: u64, incarnations: &Incarnations) -> Vec<u64> {
+        let written = self.expiries.written(incarnations);
+        self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
+    }
+
+    /// Sets the older values aside if the next value is written after an expiry.
+    pub(crate) fn begin(&mut self, dot: Dot, incarnations: &Incarnations, seed: u64) {
+        if self.expiries.next(0) == NEVER {
+            return;
+        }
+        let until = self.expiries.last(self.expiries.written(incarnations).at(dot));
+        if until > self.hidden_until() {
+            let (scalar, parts) = (std::mem::take(&mut self.scalar), std::mem::take(&mut self.parts));
+            let mut content = Self { scalar, parts, ..Self::default() };
+            if let Some(mut older) = self.expired.take() {
+                std::mem::swap(&mut content, &mut older.content);
+                content.join(older.content, seed);
+            }
+            self.expired = Some(Box::new(Expired { until, content }));
+        }
+    }
+
+    /// Sets aside what belongs there after the expiries have changed. Returns false if all values have stayed where they were.
+    pub(crate) fn arrange(&mut self, incarnations: &Incarnations, seed: u64) -> bool {
+        if self.expired.is_none() && self.expiries.next(0) == NEVER {
+            return false;
+        }
+        let mut until = self.expiries.last(self.expiries.latest(incarnations));
+        if until == self.hidden_until() && (until == 0 || self.has_value()) {
+            return false;
+        }
+        if let Some(expired) = self.expired.take() {
+            self.join(expired.content, seed);
+        }
+        while until > 0 {
+            let written = self.expiries.written(incarnations);
+            let content = self.split_off(&|dot| written.at(dot) < until, seed);
+            if self.has_value() {
+                self.expired = Some(Box::new(Expired { until, content }));
+                break;
+            }
+            self.join(content, seed);
+            until = self.expiries.last(until - 1);
+        }
+        true
+    }
+
+    /// Returns the sum to which an incarnation's next increment adds.
+    pub(crate) fn own_increments(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
+        let increments = self.counter_at(at)?.increments_of(incarnation).cloned();
+        increments.filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
+    }
+
+    /// Returns true if a change is part of the content for which `test` is true.
+    pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        let expired = self.expired.as_ref().is_some_and(|expired| expired.content.scalar.has(test));
+        expired || self.scalar.has(test) || self.all_parts().any(|part| part.has(test))
+    }
+
+    /// Returns the string, and the one that is set aside.
+    pub(crate) fn strings(&self) -> impl Iterator<Item = &Scalar> {
+        std::iter::once(&self.scalar).chain(self.expired.iter().map(|expired| &expired.content.scalar))
+    }
+
+    pub(crate) fn strings_mut(&mut self) -> impl Iterator<Item = &mut Scalar> {
+        let expired = self.expired.iter_mut().map(|expired| &mut expired.content.scalar);
+        std::iter::once(&mut self.scalar).chain(expired)
+    }
+
+    /// Returns the parts of all types, with those set aside.
+    pub(crate) fn all_parts(&self) -> impl Iterator<Item = &AnyPart> + Clone {
+        self.parts.iter().chain(self.expired.iter().flat_map(|expired| expired.content.parts.iter()))
+    }
+
+    /// Changes the parts of all types, with those set aside.
+    pub(crate) fn change_all_parts(&mut self, mut change: impl FnMut(&mut AnyPart)) {
+        self.parts.iter_mut().for_each(&mut change);
+        if let Some(expired) = &mut self.expired {
+            expired.content.parts.iter_mut().for_each(change);
+        }
+    }
+
+    /// Changes the string, or a field of the hash.
+    pub(crate) fn change_scalar(
+        &mut self,
+        at: &Target<'_>,
+        (incarnations, seed): (&Incarnations, u64),
+        change: impl FnOnce(&mut Scalar),
+    ) {
+        let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, seed, change) };
+        let (written, until) = (self.expiries.written(incarnations), expired.until);
+        let mut old = Scalar::default();
+        expired.content.with_scalar(at, seed, |scalar| old = std::mem::take(scalar));
+        self.with_scalar(at, seed, |scalar| {
+            scalar.join(std::mem::take(&mut old));
+            change(scalar);
+            old = scalar.split_off(&|dot| written.at(dot) < until);
+        });
+        expired.content.with_scalar(at, seed, |scalar| *scalar = old);
+        self.expired = Some(expired);
+    }
+
+    fn with_scalar(&mut self, at: &Target<'_>, seed: u64, change: impl FnOnce(&mut Scalar)) {
+        match at.field {
+            None => change(&mut self.scalar),
+            Some(field) => self.parts.get_mut::<Fields>(seed).change(field, seed, change),
+        }
+    }
+
+    /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
+    pub(crate) fn change_parts(
+        &mut self,
+        (incarnations, seed): (&Incarnations, u64),
+        change: impl FnOnce(&mut Parts),
+    ) {
+        let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
+        let (written, until) = (self.expiries.written(incarnations), expired.until);
+        self.parts.join(std::mem::take(&mut expired.content.parts), seed);
+        change(&mut self.parts);
+        expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, seed);
+        self.expired = Some(expired);
+    }
+
+    pub(crate) fn add_members(
+        &mut self,
+        members: &[&Bytes],
+        author: &Author<'_>,
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let mut parts = &mut self.parts;
+        if let Some(expired) = &mut self.expired {
+            let mut others = &mut expired.content.parts;
+            if self.expiries.written(incarnations).at(author.dot) < expired.until {
+                std::mem::swap(&mut parts, &mut others);
+            }
+            remove_members(others, members, author);
+        }
+        parts.get_mut::<Members>(seed).add(author, members, seed);
+    }
+
+    pub(crate) fn remove_members(&mut self, members: &[&Bytes], author: &Author<'_>) {
+        remove_members(&mut self.parts, members, author);
+        if let Some(expired) = &mut self.expired {
+            remove_members(&mut expired.content.parts, members, author);
+        }
+    }
+
+    /// Removes the old values that the author had seen.
+    pub(crate) fn free(
+        &mut self,
+        is_old: &dyn Fn(Dot) -> bool,
+        author: &Author<'_>,
+        increments: &[FreedIncrements<'_>],
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let expired = self.expired.take();
+        self.free_here(is_old, author, increments, (incarnations, seed));
+        self.expired = expired.map(|mut expired| {
+            expired.content.free_here(is_old, author, increments, (incarnations, seed));
+            expired
+        });
+    }
+
+    fn free_here(
+        &mut self,
+        is_old: &dyn Fn(Dot) -> bool,
+        author: &Author<'_>,
+        increments: &[FreedIncrements<'_>],
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let mut old = self.split_off(is_old, seed);
+        old.scalar.clear(author, &[]);
+        old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
+        old.parts.tidy();
+        self.join(old, seed);
+        for (field, (incarnation, last), total) in increments {
+            let at = Target { key: Bytes::new(&[]), field: *field };
+            if let Some(incarnation) =
+                incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
+            {
+                self.with_scalar(&at, seed, |scalar| scalar.remove_increments(incarnation, *last, total));
+            }
+        }
+    }
+
+    /// Drops empty parts.
+    pub(crate) fn tidy(&mut self) {
+        self.parts.tidy();
+        if let Some(expired) = &mut self.expired {
+            expired.content.parts.tidy();
+        }
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        let scalar = if self.scalar.has(is_old) { self.scalar.split_off(is_old) } else { Scalar::default() };
+        Self { scalar, parts: self.parts.split_off(is_old, seed), ..Self::default() }
+    }
+
+    /// Adds values that were set aside. Some may be known already.
+    pub(crate) fn join(&mut self, other: Self, seed: u64) {
+        self.scalar.join(other.scalar);
+        self.parts.join(other.parts, seed);
+    }
+}
+
+fn remove_members(parts: &mut Parts, members: &[&Bytes], author: &Author<'_>) {
+    if let Some(set) = parts.find_mut::<Members>() {
+        set.remove(author, members);
+    }
+}

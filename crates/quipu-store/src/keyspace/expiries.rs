@@ -1,0 +1,224 @@
+//! The expiries of a key.
+//!
+//! An expiry hides the values that were written before it. It does not hide later ones, so a key can have values of both
+//! kinds. Two rules decide whether an expiry counts:
+//!
+//! - Of concurrent expiries the latest counts: one that has passed does not hide what another one had prolonged before.
+//!   `SET` and `PERSIST` give a key an expiry that never comes.
+//! - A *mark* is an expiry that was set when it had already passed. With it a site says that it writes to a key that has
+//!   expired, and since when. Otherwise the times of changes are rounded down, and the new value could seem too old.
+//!
+//! Changes of format 4 have no times. They count as older than any expiry, and their expiries as set at the same time.
+//! The latest expiry then hides everything, which is the rule of the releases that write this format.
+
+use std::ops::Range;
+
+use smallvec::SmallVec;
+
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::ordered;
+
+/// An expiry that never comes.
+pub(crate) const NEVER: u64 = u64::MAX;
+
+/// One expiry of a key. Times are in milliseconds since 1970.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Expiry {
+    /// The change that set it.
+    pub(crate) dot: Dot,
+    /// The time since which this expiry, or one that it replaced, has kept the key alive.
+    pub(crate) since: u64,
+    pub(crate) until: u64,
+}
+
+/// All expiries of a key that no later one has replaced.
+#[derive(Clone, Default)]
+pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
+
+/// The times at which the values of one key were written.
+pub(crate) struct Written<'a> {
+    /// The marks, and their times.
+    marks: SmallVec<[(Dot, u64); 2]>,
+    incarnations: &'a Incarnations,
+}
+
+impl Written<'_> {
+    /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
+    pub(crate) fn at(&self, dot: Dot) -> u64 {
+        let is_before = |mark: Dot| mark.incarnation() == dot.incarnation() && mark.number() < dot.number();
+        let marked = self.marks.iter().filter(|(mark, _)| is_before(*mark)).map(|(_, time)| *time);
+        marked.max().unwrap_or(0).max(self.incarnations.time(dot))
+    }
+}
+
+impl Expiry {
+    const fn is_mark(&self) -> bool {
+        self.since >= self.until
+    }
+}
+
+impl Expiries {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Expiry> {
+        self.0.iter()
+    }
+
+    /// Returns the only expiry, if it never comes.
+    #[inline]
+    pub(crate) fn never_mut(&mut self) -> Option<&mut Expiry> {
+        match &mut self.0[..] {
+            [one] if one.until == NEVER => Some(one),
+            _ => None,
+        }
+    }
+
+    /// Returns the first expiry after `time` that counts, or [`NEVER`].
+    #[inline]
+    pub(crate) fn next(&self, time: u64) -> u64 {
+        match &self.0[..] {
+            [] => NEVER,
+            [one] if one.until > time && !one.is_mark() => one.until,
+            _ => self.counting().filter(|until| *until > time).min().unwrap_or(NEVER),
+        }
+    }
+
+    /// Returns the last expiry up to `time` that counts, or 0.
+    pub(crate) fn last(&self, time: u64) -> u64 {
+        self.counting().filter(|until| *until <= time).max().unwrap_or(0)
+    }
+
+    /// Returns the expiries that no other one had prolonged before.
+    fn counting(&self) -> impl Iterator<Item = u64> {
+        let prolongs = |other: &Expiry, until| other.since < until && until < other.until;
+        // A mark repeats an expiry that somebody may have replaced.
+        let set = self.0.iter().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
+        let untils = set.map(|expiry| expiry.until);
+        untils.filter(move |until| !self.0.iter().any(|other| prolongs(other, *until)))
+    }
+
+    /// Returns the passed expiries that can still hide something, if `passed` is the last of them: the first, because other
+    /// sites may know only that one, and the last of each incarnation. Its author may have replaced any other one by now. Another site
+    /// may have prolonged all later ones, so the first expiry after each value stays, too. `has` returns true if a value was
+    /// written in a range of times. It is only called for expiries that would not stay otherwise.
+    pub(crate) fn kept(&self, passed: u64, has: impl Fn(Range<u64>) -> bool) -> Vec<u64> {
+        let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
+        let is_last = |one: &&Expiry| {
+            let mut others = self.0.iter().filter(is_set);
+            !others.any(|other| other.dot.incarnation() == one.dot.incarnation() && other.until > one.until)
+        };
+        let first = self.0.iter().map(|expiry| expiry.until).min().filter(|first| *first < passed);
+        let last = self.0.iter().filter(is_set).filter(is_last).map(|expiry| expiry.until);
+        let mut kept: Vec<_> = first.into_iter().chain(last).chain((passed > 0).then_some(passed)).collect();
+        let mut before = 0;
+        let mut set: Vec<_> = self.0.iter().filter(is_set).map(|expiry| expiry.until).collect();
+        ordered::sort(&mut set);
+        for until in set {
+            if !kept.contains(&until) && has(before..until) {
+                kept.push(until);
+            }
+            before = until;
+        }
+        ordered::sort(&mut kept);
+        kept.dedup();
+        kept
+    }
+
+    /// Returns the times of the values under the key.
+    pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> Written<'a> {
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
+        Written { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
+    }
+
+    /// Returns a time after which no value under the key was written.
+    pub(crate) fn latest(&self, incarnations: &Incarnations) -> u64 {
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark()).map(|mark| mark.since);
+        marks.max().unwrap_or(0).max(incarnations.latest_time())
+    }
+
+    /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.
+    pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
+        let marks = self.0.iter().filter(|mark| mark.is_mark() && mark.dot.incarnation() == incarnation);
+        marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
+    }
+
+    /// Returns the time of the first mark, or 0.
+    pub(crate) fn first_mark(&self) -> u64 {
+        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
+        marks.map(|mark| mark.since).min().unwrap_or(0)
+    }
+
+    /// Returns the marks that were set after `until`.
+    pub(crate) fn marks_after(&self, until: u64) -> impl Iterator<Item = Dot> {
+        self.0.iter().filter(move |mark| mark.is_mark() && mark.since >= until).map(|mark| mark.dot)
+    }
+
+    /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that were set after one
+    /// of these.
+    pub(crate) fn clear(&mut self, author: &Author<'_>, keeps: &[u64]) {
+        if self.0.is_empty() {
+            return;
+        }
+        let first = keeps.iter().copied().min().unwrap_or(NEVER);
+        self.0.retain(|expiry| {
+            let is_kept = keeps.contains(&expiry.until) || expiry.is_mark() && expiry.since >= first;
+            // A change can be applied for the second time.
+            expiry.dot != author.dot && (is_kept || !author.has_seen(expiry.dot))
+        });
+        self.0.shrink_to_fit();
+    }
+
+    /// Adds an expiry. A mark replaces the earlier one of the same incarnation.
+    pub(crate) fn add(&mut self, expiry: Expiry) {
+        if expiry.is_mark() {
+            self.0.retain(|mark| !mark.is_mark() || mark.dot.incarnation() != expiry.dot.incarnation());
+        }
+        self.0.push(expiry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn expiries(all: &[(u64, u64)]) -> Expiries {
+        let one = |(number, (since, until)): (u64, &(u64, u64))| Expiry {
+            dot: Dot::new(0, number),
+            since: *since,
+            until: *until,
+        };
+        Expiries((1..).zip(all).map(one).collect())
+    }
+
+    #[test]
+    fn a_expiry_counts_unless_another_one_had_prolonged_the_key_before() {
+        for (all, next, last) in [
+            (&[][..], NEVER, 0),
+            (&[(0, 100)], 100, 100),
+            // The later of two, unless it was set after the earlier one had passed.
+            (&[(0, 100), (50, 500)], 500, 500),
+            (&[(0, 100), (100, 500)], 100, 500),
+            (&[(0, 100), (50, NEVER)], NEVER, 0),
+            (&[(0, 100), (150, NEVER)], 100, 100),
+            (&[(0, 100), (100, 100)], 100, 100),
+        ] {
+            let all = expiries(all);
+            assert_eq!((all.next(0), all.last(1000)), (next, last));
+        }
+        assert_eq!(expiries(&[(0, 100), (100, 500)]).next(100), 500);
+        let all = expiries(&[(0, 100), (100, 200), (200, 300)]);
+        assert_eq!(all.kept(300, |_| false), [100, 300]);
+        assert_eq!(all.kept(300, |times| times.contains(&150)), [100, 200, 300]);
+    }
+
+    #[test]
+    fn the_last_expiry_of_each_incarnation_stays_because_others_may_be_replaced() {
+        let mut all = expiries(&[(0, 100), (100, 500)]);
+        for (incarnation, until) in [(1, 200), (1, 300), (2, 700)] {
+            all.add(Expiry { dot: Dot::new(incarnation, until), since: 0, until });
+        }
+        assert_eq!(all.kept(500, |_| false), [100, 300, 500]);
+    }
+}

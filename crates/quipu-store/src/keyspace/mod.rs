@@ -1,0 +1,483 @@
+//! All keys, and what changes do to them.
+
+pub(crate) mod content;
+mod counted;
+mod expired;
+mod expiries;
+mod ids;
+mod increments;
+mod moves;
+mod object;
+mod uses;
+
+use std::collections::BTreeSet;
+use std::hint::black_box;
+use std::ops::Bound;
+
+use smallvec::SmallVec;
+
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::{Cells, LazyFree, Table};
+use crate::database::{DATABASES, RESERVED, place_of};
+use crate::number::Number;
+use crate::types::{AnyChange, Change, Fields, Kind, List, Members, Part, SortedSet};
+pub(crate) use content::Content;
+use content::{Contents, Short};
+pub(crate) use expiries::{Expiry, NEVER};
+use ids::Counting;
+pub(crate) use moves::Moves;
+pub(crate) use object::{Image, MoreImage, Object};
+pub(crate) use uses::Measure;
+use uses::Uses;
+
+/// Maximum expired keys that are counted at a time.
+const MAX_COUNTED: usize = 1000;
+
+/// The number of keys at one place.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Count {
+    /// Keys that have a value.
+    alive: usize,
+    /// Keys that have a value and an expiry up to `counted`.
+    hidden: usize,
+    /// Keys with an expiry.
+    pub(crate) expiring: usize,
+}
+
+impl Count {
+    /// Returns the number of keys that have a value and have not expired. If many have expired at once, some of them can
+    /// still count.
+    pub(crate) const fn shown(&self) -> usize {
+        self.alive - self.hidden
+    }
+}
+
+/// All keys of a store.
+pub(crate) struct Keyspace {
+    table: Table<Short>,
+    contents: Contents,
+    /// The numbers of keys at each place.
+    counts: [Count; DATABASES],
+    /// The cells of the names at each place.
+    cells: [Cells; DATABASES],
+    now: u64,
+    /// The latest expiry that has passed, with its cell. Earlier than the time while many keys are still to be counted.
+    counted: (u64, u32),
+    /// The number of keys whose expiry has passed.
+    pub(crate) expired: u64,
+    /// The expiry and cell of each key that has an expiry.
+    expiries: BTreeSet<(u64, u32)>,
+    /// The same for keys with newer values than those that the expiry hides, or with marks.
+    mixed: BTreeSet<(u64, u32)>,
+    counting: Counting,
+    /// The cells of the counters whose latest increments by this site are not in a frame yet, with the sum before these increments.
+    pending: Vec<(u32, i64)>,
+    /// The same if a sum is no integer of 64 bits.
+    fractions: Vec<(u32, Number)>,
+    /// The cells of the keys of the next commands, and that of the current one.
+    ahead: Vec<u32>,
+    expected: u32,
+    seed: u64,
+    pub(crate) lazy_free: LazyFree,
+    pub(crate) uses: Uses,
+    pub(crate) moves: Moves,
+}
+
+impl Keyspace {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            table: Table::new(seed),
+            contents: Contents::default(),
+            counts: Default::default(),
+            cells: Default::default(),
+            now: 0,
+            counted: (0, u32::MAX),
+            expired: 0,
+            expiries: BTreeSet::new(),
+            mixed: BTreeSet::new(),
+            counting: Counting::default(),
+            pending: Vec::new(),
+            fractions: Vec::new(),
+            ahead: Vec::new(),
+            expected: u32::MAX,
+            seed,
+            lazy_free: LazyFree::default(),
+            uses: Uses::new(seed),
+            moves: Moves::default(),
+        }
+    }
+
+    /// Returns the number of keys that clients can see, in all databases.
+    pub(crate) fn len(&self) -> usize {
+        self.counts.iter().map(Count::shown).sum()
+    }
+
+    /// Returns the numbers of keys at a place.
+    pub(crate) fn count_at(&self, place: u8) -> Count {
+        self.counts[usize::from(place)]
+    }
+
+    /// Returns the numbers of keys at the place of a name.
+    fn count_of(&mut self, name: &[u8]) -> &mut Count {
+        &mut self.counts[usize::from(place_of(name))]
+    }
+
+    /// Hides the keys whose expiry has passed.
+    pub(crate) fn set_time(&mut self, now: u64) {
+        if now < self.now {
+            self.count_hidden(usize::MAX);
+            let mut counts = self.counts;
+            self.due(now, self.now).for_each(|name| counts[usize::from(place_of(name))].hidden -= 1);
+            self.counts = counts;
+            self.counted = (now, u32::MAX);
+        }
+        self.now = now;
+        self.count_hidden(MAX_COUNTED);
+    }
+
+    /// Counts at most `max` further keys whose expiry has passed.
+    pub(crate) fn count_hidden(&mut self, max: usize) {
+        let (mut last, end) = (self.counted, (self.now, u32::MAX));
+        let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
+        let (mut counts, mut expired) = (self.counts, 0);
+        for next in due.by_ref().take(max) {
+            if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
+                counts[usize::from(place_of(name))].hidden += 1;
+                expired += 1;
+            }
+            last = *next;
+        }
+        self.counted = if due.next().is_some() { last } else { end };
+        self.counts = counts;
+        self.expired += expired;
+    }
+
+    /// Returns the number of keys with an expiry.
+    pub(crate) fn expiring(&self) -> usize {
+        self.expiries.len()
+    }
+
+    /// Returns the secret seed of the hashes.
+    pub(crate) const fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns the table of names, for scans.
+    pub(crate) const fn table(&self) -> &Table<Short> {
+        &self.table
+    }
+
+    /// Returns the cells of the names at a place, so that a command need not look at other databases.
+    pub(crate) fn cells_at(&self, place: u8) -> &Cells {
+        &self.cells[usize::from(place)]
+    }
+
+    /// Returns all keys in the order of their cells, expired ones included.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Content<'_>)> {
+        self.table.iter().filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
+    }
+
+    /// Returns the key at a cell.
+    pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
+        let (name, short) = self.table.at(cell)?;
+        Some((name, self.contents.get(short)?))
+    }
+
+    /// Returns the content of a key, even if it has expired.
+    #[inline]
+    pub(crate) fn content(&self, key: &[u8]) -> Option<Content<'_>> {
+        self.contents.get(self.table.at(self.find(key)?)?.1)
+    }
+
+    /// Returns the content of a key that has not expired at the time `now`.
+    #[inline]
+    pub(crate) fn get(&self, key: &[u8], now: u64) -> Option<Content<'_>> {
+        self.content(key).filter(|content| content.expiry() > now)
+    }
+
+    /// Finds the keys of the next commands. `args` are the first two arguments of each.
+    pub(crate) fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
+        self.table.find_all(args.clone().map(|[key, _]| key), &mut self.ahead);
+        if self.ahead.len() > 1 {
+            let mut contents = SmallVec::<[_; 32]>::new();
+            for (cell, [_, name]) in self.ahead.iter().zip(args) {
+                // Other content is in the table, which has been read.
+                if let Some((_, short @ Short::Elsewhere(..))) = self.table.at(*cell)
+                    && let Some(content) = self.contents.get(short)
+                {
+                    contents.push((content, name));
+                }
+            }
+            // The short loop lets the processor read all of them at the same time.
+            let touched = contents.iter().map(|(content, name)| content.touch(name));
+            black_box(touched.fold(0, |all, one| all ^ one));
+        }
+    }
+
+    /// Expects the key of the command at `index` in the latest call of [`Keyspace::find_cells`].
+    #[inline]
+    pub(crate) fn expect_cell(&mut self, index: usize) {
+        self.expected = self.ahead.get(index).copied().unwrap_or(u32::MAX);
+    }
+
+    /// Returns the cell of a key.
+    #[inline]
+    fn find(&self, key: &[u8]) -> Option<u32> {
+        if self.table.is_at(self.expected, key) { Some(self.expected) } else { self.table.find(key) }
+    }
+
+    /// Returns the cell of a key. A new key gets an empty object.
+    fn find_or_insert(&mut self, key: &[u8]) -> u32 {
+        self.find(key).unwrap_or_else(|| {
+            let new = self.contents.insert(Box::default());
+            self.insert(key, new)
+        })
+    }
+
+    /// Inserts a new name, and returns its cell.
+    fn insert(&mut self, name: &[u8], content: Short) -> u32 {
+        let cell = self.table.insert(name, content);
+        self.cells[usize::from(place_of(name))].insert(cell);
+        cell
+    }
+
+    /// Applies a change. If another site made it, `leftovers` receives the key if something is left that only `me` can remove.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        me: Incarnation,
+        leftovers: &mut Vec<Vec<u8>>,
+    ) {
+        let cell = self.find(change.key()).unwrap_or_else(|| {
+            let new = match change.part() {
+                Some(Kind::Hash) => self.contents.insert_hash(Fields::default()),
+                Some(Kind::Set) => self.contents.insert_set(Members::default()),
+                Some(Kind::SortedSet) => self.contents.insert_scores(SortedSet::default()),
+                Some(Kind::List) => self.contents.insert_list(List::default()),
+                _ => self.contents.insert(Box::default()),
+            };
+            self.insert(change.key(), new)
+        });
+        if self.apply_to_part(cell, change, author, incarnations).is_some() {
+            return;
+        }
+        let (seed, now) = (self.seed, self.now);
+        let (mut needs_care, mut is_moved, mut lazy_free) =
+            (false, false, std::mem::take(&mut self.lazy_free));
+        self.change(cell, |object| {
+            if change.removes_key() {
+                object.remove_large(author, incarnations, &mut lazy_free);
+            }
+            let has_cells = object.all_parts().any(|part| part.end() > 1);
+            is_moved = object.apply(change, author, incarnations, seed) && has_cells && !object.is_empty();
+            if author.dot.incarnation() != me {
+                // Without times, no expiry hides only a part of a key.
+                let passed = if incarnations.latest_time() == 0 { 0 } else { object.passed(now) };
+                needs_care = object.has_leftovers(me, passed);
+            }
+        });
+        self.lazy_free = lazy_free;
+        if is_moved {
+            self.moves.note(cell);
+        }
+        if needs_care {
+            leftovers.push(change.key().to_vec());
+        }
+    }
+
+    /// Applies a change to a hash, set, sorted set or list without anything else under its key. Returns `None` if the general path
+    /// is needed.
+    fn apply_to_part(
+        &mut self,
+        cell: u32,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+    ) -> Option<()> {
+        let short = *self.table.at(cell)?.1;
+        let (was_shown, part): (_, &dyn Part) = if let Some(field) = change.field() {
+            let fields = self.contents.hash_mut(short)?;
+            let was_shown = fields.is_shown();
+            fields.apply_to(field, change, author, (incarnations, self.seed));
+            (was_shown, fields)
+        } else if let Change::Part { change: AnyChange::List(change), .. } = change {
+            let list = self.contents.list_mut(short)?;
+            let was_shown = list.is_shown();
+            list.apply(change, author, (incarnations, 0));
+            (was_shown, list)
+        } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
+            let scores = self.contents.scores_mut(short)?;
+            let was_shown = scores.is_shown();
+            scores.apply_growing(change, author, (incarnations, 0), self.seed);
+            (was_shown, scores)
+        } else {
+            let set = self.contents.set_mut(short)?;
+            let was_shown = set.is_shown();
+            match change {
+                Change::Add { members, .. } => set.add(author, members, self.seed),
+                Change::Remove { members, .. } => set.remove(author, members),
+                _ => return None,
+            }
+            (was_shown, set)
+        };
+        let (is_shown, is_empty) = (part.is_shown(), part.is_empty());
+        if was_shown != is_shown {
+            let count = self.count_of(change.key());
+            count.alive = count.alive + usize::from(is_shown) - usize::from(was_shown);
+        }
+        if is_empty {
+            self.contents.free(short);
+            self.remove(cell);
+        }
+        Some(())
+    }
+
+    /// Replaces a written string, if nothing else is under the key, not even an expiry. Returns false otherwise. `at` is the
+    /// time of the write, and `since` that from which it keeps the key.
+    #[inline]
+    pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
+        let short = self.find(key).and_then(|cell| self.table.at(cell)).map(|(_, short)| *short);
+        let object = short.and_then(|short| self.contents.object_mut(short));
+        object.is_some_and(|object| object.overwrite(value, dot, at, since))
+    }
+
+    /// Changes the object at a cell, updates the number of live keys and the expiries, and frees unused memory.
+    fn change(&mut self, cell: u32, change: impl FnOnce(&mut Object)) {
+        let Some((name, short)) = self.table.entry_mut(cell) else { return };
+        let place = usize::from(place_of(name));
+        let mut object = self.contents.take(*short);
+        let (was_alive, expiry) = (object.kind().is_some(), object.expiry());
+        let was_hidden = was_alive && (expiry, cell) <= self.counted;
+        let lazy_free = object.lazy_free();
+        change(&mut object);
+        let (is_alive, new_expiry) = (object.kind().is_some(), object.expiry());
+        let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
+        if (was_alive, was_hidden, expiry) != (is_alive, is_hidden, new_expiry) {
+            let count = &mut self.counts[place];
+            count.alive = count.alive + usize::from(is_alive) - usize::from(was_alive);
+            count.hidden = count.hidden + usize::from(is_hidden) - usize::from(was_hidden);
+            let (before, after) = (expiry != NEVER, new_expiry != NEVER);
+            count.expiring = count.expiring + usize::from(after) - usize::from(before);
+        }
+        if expiry != new_expiry {
+            self.expiries.remove(&(expiry, cell));
+            if new_expiry != NEVER {
+                self.expiries.insert((new_expiry, cell));
+            }
+        }
+        if lazy_free != object.lazy_free() {
+            self.mixed.remove(&(lazy_free, cell));
+            if object.lazy_free() > 0 {
+                self.mixed.insert((object.lazy_free(), cell));
+            }
+        }
+        self.counting.note(cell, &object);
+        if object.is_empty() {
+            self.remove(cell);
+        } else {
+            *short = self.contents.insert(object);
+        }
+    }
+
+    /// Removes the name of a key without content. Another key will get its cell.
+    fn remove(&mut self, cell: u32) {
+        if let Some((name, _)) = self.table.at(cell) {
+            self.cells[usize::from(place_of(name))].remove(cell);
+        }
+        self.table.remove(cell);
+        self.forget_uses(cell);
+        self.moves.forget(cell);
+    }
+
+    /// Removes all keys except the reserved one. Returns them, unless there was nothing else. Even a few keys can have many members,
+    /// so freeing them can take seconds.
+    pub(crate) fn replace(&mut self) -> Option<Self> {
+        let uses = self.uses.renewed(self.now);
+        let mut new = Self { now: self.now, counted: self.counted, uses, ..Self::new(self.seed) };
+        if let Some(content) = self.content(RESERVED) {
+            new.restore(RESERVED, |object| *object = content.to_object().into_owned());
+        }
+        let mut old = std::mem::replace(self, new);
+        self.lazy_free = std::mem::take(&mut old.lazy_free);
+        (old.table.len() > 1).then_some(old)
+    }
+
+    /// Returns the cell and the content of a key.
+    pub(crate) fn place(&self, key: &[u8]) -> Option<(u32, Content<'_>)> {
+        let cell = self.table.find(key)?;
+        Some((cell, self.at(cell)?.1))
+    }
+
+    /// Changes the content of a key while a snapshot is restored.
+    pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
+        let cell = self.find_or_insert(key);
+        self.change(cell, change);
+    }
+
+    /// Returns the keys with a value whose expiry is after `since` and not after `until`.
+    pub(crate) fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
+        let due = self.expiries.range((since.saturating_add(1), 0)..=(until, u32::MAX));
+        let entries = due.filter_map(|(_, cell)| self.at(*cell));
+        entries.filter(|(_, content)| content.is_alive()).map(|(name, _)| name)
+    }
+
+    /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`. List 0 has
+    /// those that the expiry hides, and list 1 those with newer values.
+    pub(crate) fn hiding(
+        &self,
+        list: usize,
+        after: (u64, u32),
+        until: u64,
+    ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
+        let list = if list == 0 { &self.expiries } else { &self.mixed };
+        let places = list.range((Bound::Excluded(after), Bound::Unbounded));
+        places.take_while(move |(expiry, _)| *expiry <= until).filter_map(|place| {
+            let (name, content) = self.at(place.1)?;
+            Some((*place, name, content.object()?))
+        })
+    }
+
+    /// Returns the cells of the keys that expire next, from a time in the future on.
+    pub(crate) fn next_to_expire(&self, ahead: u64) -> impl Iterator<Item = u32> {
+        let from = self.now.saturating_add(ahead).saturating_add(1);
+        self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
+    }
+
+    /// Returns the allocated memory that the next keys will use.
+    pub(crate) fn spare(&self) -> usize {
+        self.table.spare() + self.contents.spare()
+    }
+
+    /// Returns true if some key has an expiry, or values that one has hidden.
+    #[inline]
+    pub(crate) fn has_expiries(&self) -> bool {
+        !self.expiries.is_empty() || !self.mixed.is_empty()
+    }
+
+    /// Returns true if an expiry may hide a part of some key.
+    #[inline]
+    pub(crate) fn has_passed_expiries(&self) -> bool {
+        !self.mixed.is_empty() || self.expiries.first().is_some_and(|(expiry, _)| *expiry <= self.now)
+    }
+
+    /// Returns the first expiry of all keys, or [`NEVER`].
+    pub(crate) fn first_expiry(&self) -> u64 {
+        let first = self.expiries.first().into_iter().chain(self.mixed.first());
+        first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
+    }
+}
+
+#[cfg(test)]
+impl Keyspace {
+    /// Puts all small hashes, sets and sorted sets into tables.
+    pub(crate) fn spread(&mut self) {
+        self.contents.spread(self.seed);
+    }
+
+    /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
+    pub(crate) fn blocks(&self) -> [usize; 3] {
+        self.contents.blocks()
+    }
+}

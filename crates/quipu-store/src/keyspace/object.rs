@@ -1,0 +1,503 @@
+//! The content of one key.
+//!
+//! A key holds several types at once if two sites concurrently gave it different ones. Readers see the first of them, in
+//! the order of [`Kind`].
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use quipu_crdt::wire;
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use super::expired::Expired;
+use super::expiries::{Expiries, Expiry, NEVER};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::LazyFree;
+use crate::collections::block::COPIED;
+use crate::types::change::{FieldSum, SeenSum, known_sums};
+use crate::types::counter::ids::IdChange;
+use crate::types::counter::tally::Packed;
+use crate::types::string::value::clock;
+use crate::types::string::{Bits, Scalar, Tallies};
+use crate::types::{
+    AnyChange, AnyPart, AnySnapshot, Change, Fields, Kind, Members, Part, Parts, Shares, Target, Typed,
+};
+
+/// All parts of a key.
+#[derive(Clone, Default)]
+pub(crate) struct Object {
+    /// The string or counter.
+    pub(crate) scalar: Scalar,
+    /// The other types.
+    pub(crate) parts: Parts,
+    pub(crate) expiries: Expiries,
+    /// Values that an expiry hides while newer ones are shown.
+    pub(crate) expired: Option<Box<Expired>>,
+}
+
+/// The encoding of an object, or of a part of one, in a snapshot of the store. This is all that format 4 knows.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Image<'a> {
+    pub(crate) scalar: Cow<'a, Scalar>,
+    #[serde(borrow)]
+    pub(crate) fields: <Fields as Part>::Image<'a>,
+    #[serde(borrow)]
+    pub(crate) members: <Members as Part>::Image<'a>,
+    #[serde(borrow)]
+    pub(crate) sketches: <Shares as Part>::Image<'a>,
+    pub(crate) expiries: Vec<(Dot, u64)>,
+}
+
+/// Further content of an object in a snapshot of format 5.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct MoreImage<'a> {
+    #[serde(borrow)]
+    pub(crate) parts: Vec<AnySnapshot<'a>>,
+    /// The times at which the expiries began, if they do not follow from the rest.
+    pub(crate) sinces: Vec<u64>,
+    /// The values that are set aside.
+    #[serde(borrow)]
+    pub(crate) expired: Option<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>,
+    /// The changed bits of both strings.
+    pub(crate) bits: [Option<Cow<'a, Bits>>; 2],
+}
+
+impl Object {
+    /// Creates an object that holds only a counter.
+    pub(crate) fn of_tallies(tallies: &[Packed]) -> Self {
+        Self { scalar: Scalar::of_tallies(tallies), ..Self::default() }
+    }
+
+    /// Creates an object that holds only one part.
+    pub(crate) fn of_part(part: impl Typed) -> Self {
+        Self { parts: part.into(), ..Self::default() }
+    }
+
+    /// Returns the compact form, if there is only a counter that has one.
+    pub(crate) fn tallies(&self) -> Option<Tallies> {
+        let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
+        if is_alone { self.scalar.tallies() } else { None }
+    }
+
+    /// Returns the type that readers see, or `None` if there is no value.
+    #[inline]
+    pub(crate) fn kind(&self) -> Option<Kind> {
+        if self.scalar.is_alive() { Some(Kind::String) } else { self.kinds().next() }
+    }
+
+    /// Returns all types that have a value. Readers see the first.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = Kind> {
+        let parts = self.parts.iter().filter(|part| part.is_shown());
+        self.scalar.is_alive().then_some(Kind::String).into_iter().chain(parts.map(AnyPart::kind))
+    }
+
+    /// Returns the content of one type.
+    #[inline]
+    pub(crate) fn part<T: Typed>(&self) -> Option<&T> {
+        self.parts.get()
+    }
+
+    /// Returns the part that readers see, unless that is the string.
+    pub(crate) fn shown_part(&self) -> Option<&AnyPart> {
+        if self.scalar.is_alive() { None } else { self.parts.iter().find(|part| part.is_shown()) }
+    }
+
+    /// Returns the string, or a field of the hash if it has sums of a counter.
+    pub(crate) fn counter_at(&self, at: &Target<'_>) -> Option<Cow<'_, Scalar>> {
+        match at.field {
+            None => Some(Cow::Borrowed(&self.scalar)),
+            Some(field) => self.part::<Fields>()?.counter(field),
+        }
+    }
+
+    /// Returns the type of the only content, if there is neither a string nor an expiry.
+    pub(crate) fn only_part(&self) -> Option<Kind> {
+        let is_alone = self.scalar.is_empty() && self.expiries.is_empty() && self.expired.is_none();
+        if is_alone { self.parts.only() } else { None }
+    }
+
+    /// Returns true if there is one written string, and nothing else except expiries. Most keys are like that.
+    #[inline]
+    pub(crate) fn is_written_string(&self) -> bool {
+        self.scalar.is_one_write() && self.parts.is_empty() && self.expired.is_none()
+    }
+
+    /// Returns true if there are neither values nor metadata.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
+    }
+
+    /// Returns the time from which the key is hidden, or [`NEVER`](crate::keyspace::expiries::NEVER).
+    #[inline]
+    pub(crate) fn expiry(&self) -> u64 {
+        self.expiries.next(self.hidden_until())
+    }
+
+    /// Returns true if only `me` can remove what is left: leftovers of a type, or an expiry after `passed` without a value.
+    pub(crate) fn has_leftovers(&self, me: Incarnation, passed: u64) -> bool {
+        let is_own = |expiry: &Expiry| expiry.dot.incarnation() == me && expiry.until > passed;
+        let expired = self.expired.as_ref();
+        self.parts.iter().any(|part| part.has_leftovers(me))
+            || expired.is_some_and(|expired| expired.content.has_leftovers(me, passed))
+            || (!self.has_value() && self.expiries.iter().any(is_own))
+    }
+
+    /// Returns true if there is a value, even if readers do not see it because only other sites have it.
+    pub(crate) fn has_value(&self) -> bool {
+        !self.scalar.is_empty() || self.kind().is_some()
+    }
+
+    /// The content without anything that depends on the site: equal for sites that know the same changes.
+    #[cfg(test)]
+    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
+        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(incarnations))).collect();
+        let expiry =
+            |one: &Expiry| (incarnations.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
+        let mut expiries: Vec<_> = self.expiries.iter().map(expiry).collect();
+        expiries.sort_unstable();
+        let expired =
+            self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(incarnations)));
+        format!("{} {parts:?} {expiries:?} {expired:?}", self.scalar.dump(incarnations))
+    }
+}
+
+/// Changes.
+impl Object {
+    /// Applies a change. Hashes of new parts depend on `seed`. Returns true if earlier entries may be in other cells now.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        seed: u64,
+    ) -> bool {
+        if change.writes() {
+            self.begin(author.dot, incarnations, seed);
+        }
+        let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
+        self.apply_to_values(change, author, incarnations, seed);
+        self.apply_to_expiries(change, author, incarnations);
+        self.tidy();
+        if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
+            is_moved |= self.arrange(incarnations, seed);
+        }
+        is_moved
+    }
+
+    /// Replaces a string without an expiry by a later one of this site. Returns false if there is anything else.
+    #[inline]
+    pub(crate) fn overwrite(&mut self, value: &[u8], dot: Dot, at: u64, since: u64) -> bool {
+        if !self.is_written_string() {
+            return false;
+        }
+        let (Some(expiry), Some(write)) = (self.expiries.never_mut(), self.scalar.whole_mut()) else {
+            return false;
+        };
+        *expiry = Expiry { dot, since, until: NEVER };
+        (write.dot, write.at) = (dot, at);
+        write.value.set(value);
+        true
+    }
+
+    fn apply_to_values(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        seed: u64,
+    ) {
+        let context = (incarnations, seed);
+        match change {
+            Change::Increment { at, .. }
+            | Change::Fold { at, .. }
+            | Change::Write { at, .. }
+            | Change::Clear { at, .. } => {
+                let mark = self.expiries.mark_of(author.dot.incarnation());
+                self.change_scalar(at, context, |scalar| scalar.apply(change, author, incarnations, mark));
+                if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
+                    let sums = known_sums(seen, incarnations);
+                    self.change_all_parts(|part| part.clear(author, &sums));
+                }
+            }
+            Change::DropOwn { .. } => {
+                self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));
+            }
+            Change::Add { members, .. } => self.add_members(members, author, context),
+            Change::Remove { members, .. } => self.remove_members(members, author),
+            Change::Sketch { registers, .. } => {
+                let registers = wire::decode(registers).unwrap_or_default();
+                let mark = self.expiries.mark_of(author.dot.incarnation());
+                self.change_parts(context, |parts| {
+                    parts.get_mut::<Shares>(seed).add(author.dot, &registers, mark);
+                });
+            }
+            _ => self.apply_newer(change, author, context),
+        }
+    }
+
+    /// Removes the large parts of a key that an author removes, if the author had seen all of them. Their memory is freed
+    /// later.
+    pub(crate) fn remove_large(
+        &mut self,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        lazy_free: &mut LazyFree,
+    ) {
+        if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(incarnations) {
+            self.parts.remove_large(lazy_free);
+        }
+    }
+
+    /// Applies a change of a kind that format 5 has added.
+    fn apply_newer(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let context = (incarnations, seed);
+        match change {
+            Change::Part { change, .. } => {
+                if let AnyChange::Ids(IdChange { total, by, .. }) = change {
+                    let (key, mark) = (Target::key(&[]), self.expiries.mark_of(author.dot.incarnation()));
+                    let increment = |scalar: &mut Scalar| {
+                        scalar.increment(author.dot, total.clone(), &(*by).into(), mark)
+                    };
+                    self.change_scalar_dyn(&key, context, &increment);
+                }
+                let around = (incarnations, self.expiries.mark_of(author.dot.incarnation()));
+                let written = self.expiries.written(incarnations);
+                let until = self.hidden_until();
+                let is_old = |dot: Dot| written.at(dot) < until;
+                let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
+                self.parts.apply(older, change, author, around, seed);
+            }
+            Change::Patch { key, base, time, from, bytes, seen } => {
+                let (sums, base) = (known_sums(seen, incarnations), base.dot(author.dot, incarnations));
+                let (patch, own) =
+                    ((usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]), own_sums(&sums));
+                let at = Target::key(key);
+                self.change_scalar_dyn(&at, context, &|scalar| {
+                    scalar.patch(author, *time, base, patch, &own);
+                });
+                self.change_all_parts(|part| part.clear(author, &sums));
+            }
+            Change::Bit { key, at, digit } => {
+                let key = Target::key(key);
+                self.change_scalar_dyn(&key, context, &|scalar| {
+                    scalar.set_bit(author, *at, *digit, incarnations.settled());
+                });
+            }
+            Change::Value { key, of: (incarnation, number), value } => {
+                if let Some(incarnation) = incarnations.find(*incarnation) {
+                    let dot = Dot::new(incarnation, (*number).max(1));
+                    self.change_scalar_dyn(&Target::key(key), context, &|scalar| scalar.state(dot, value));
+                }
+            }
+            Change::Free { from, until, marks, increments, .. } => {
+                let is_marked = |dot: Dot| {
+                    let (incarnation, number) = (incarnations.id(dot.incarnation()), dot.number());
+                    marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
+                };
+                let is_old = |dot: Dot| (*from..*until).contains(&incarnations.time(dot)) && !is_marked(dot);
+                self.free(&is_old, author, increments, context);
+            }
+            _ => {}
+        }
+    }
+
+    /// Changes a scalar through a trait object, so that the less frequent changes share one snapshot of the code.
+    fn change_scalar_dyn(
+        &mut self,
+        at: &Target<'_>,
+        context: (&Incarnations, u64),
+        change: &dyn Fn(&mut Scalar),
+    ) {
+        self.change_scalar(at, context, change);
+    }
+
+    fn apply_to_expiries(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
+        let dot = author.dot;
+        match change {
+            // A concurrent expiry is for another value.
+            Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
+                let since = if incarnations.time(dot) == 0 { 0 } else { clock(*time) };
+                self.expiries.clear(author, &[]);
+                self.expiries.add(Expiry { dot, since, until: NEVER });
+            }
+            Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
+            Change::Expire { expiry, .. } => {
+                self.expiries.clear(author, &[]);
+                self.expiries.add(Expiry { dot, since: incarnations.time(dot), until: *expiry });
+            }
+            Change::Expiry { since, until, keeps, .. } => {
+                self.expiries.clear(author, keeps);
+                self.expiries.add(Expiry { dot, since: *since, until: *until });
+            }
+            Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
+            _ => {}
+        }
+    }
+}
+
+/// Returns how much of a key the next chunk of a snapshot takes: the cells of all parts from `from` on, and everything else, which
+/// has the size `rest`, with the first of them. Returns the end of these cells, or `None` if nothing follows, and the
+/// approximate size, which is about `room` bytes. There is at least one cell.
+pub(crate) fn chunk_of<'a>(
+    parts: &(impl Iterator<Item = &'a dyn Part> + Clone),
+    rest: usize,
+    from: u32,
+    room: usize,
+) -> (Option<u32>, usize) {
+    let end = parts.clone().map(Part::end).max().unwrap_or(0);
+    let end = u32::try_from(end).unwrap_or(u32::MAX);
+    let (mut until, mut size) = (from, if from == 0 { rest } else { 0 });
+    while until < end && (until == from || size < room) {
+        size += parts.clone().map(|part| part.size_at(until)).sum::<usize>();
+        until += 1;
+    }
+    ((until < end).then_some(until), size)
+}
+
+/// Copies of the store.
+impl Object {
+    /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
+    pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
+        chunk_of(&self.all_parts().map(|part| &**part), COPIED + self.scalar.size(), from, room)
+    }
+
+    /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
+    /// all there is.
+    pub(crate) fn copied(&self, cells: &Range<u32>) -> Image<'_> {
+        let rest = (cells.start == 0).then_some(self);
+        Image {
+            scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
+            fields: self.part::<Fields>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
+            members: self.part::<Members>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
+            sketches: self.part::<Shares>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
+            expiries: rest.into_iter().flat_map(|all| all.expiries.iter().map(untimed)).collect(),
+        }
+    }
+
+    /// Returns the rest of this content, if there is any.
+    pub(crate) fn more_image(
+        &self,
+        cells: &Range<u32>,
+        incarnations: &Incarnations,
+    ) -> Option<MoreImage<'_>> {
+        let newer = self.parts.iter().filter(|part| part.kind() > Kind::Sketch);
+        let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
+        let is_first = cells.start == 0;
+        let follows = |one: &Expiry| one.since == self.default_since(one.dot, incarnations);
+        let sinces = if is_first && !self.expiries.iter().all(follows) {
+            self.expiries.iter().map(|one| one.since).collect()
+        } else {
+            Vec::new()
+        };
+        let expired = self.expired.as_ref().map(|expired| {
+            let scalar = if is_first { Cow::Borrowed(&expired.content.scalar) } else { Cow::default() };
+            let parts = expired.content.parts.iter().map(|part| part.copied(cells.clone()));
+            (scalar, parts.collect())
+        });
+        let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_image);
+        let bits = std::array::from_fn(|_| strings.next().flatten());
+        let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && bits == [None, None];
+        (!is_empty).then_some(MoreImage { parts, sinces, expired, bits })
+    }
+
+    /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
+    pub(crate) fn restore(
+        &mut self,
+        snapshot: Image<'_>,
+        more: Option<MoreImage<'_>>,
+        name: &impl Fn(Dot) -> Dot,
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        let Image { scalar, fields, members, sketches, expiries } = snapshot;
+        if !scalar.is_empty() {
+            self.scalar = scalar.into_owned();
+            self.scalar.rename(name);
+        }
+        let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
+        for (at, (dot, until)) in expiries.into_iter().enumerate() {
+            let dot = name(dot);
+            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, incarnations));
+            self.expiries.add(Expiry { dot, since, until });
+        }
+        let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
+        let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
+        let sketches = (!sketches.is_empty()).then_some(AnySnapshot::Sketch(sketches));
+        for part in fields.into_iter().chain(members).chain(sketches) {
+            self.parts.restore(part, name, seed);
+        }
+        if let Some(MoreImage { parts, expired, bits: [bits, old_bits], .. }) = more {
+            self.scalar.restore_bits(bits, name);
+            for part in parts {
+                self.parts.restore(part, name, seed);
+            }
+            if let Some((scalar, parts)) = expired {
+                let mut old = Self { scalar: scalar.into_owned(), ..Self::default() };
+                old.scalar.rename(name);
+                old.scalar.restore_bits(old_bits, name);
+                for part in parts {
+                    old.parts.restore(part, name, seed);
+                }
+                self.join(old, seed);
+                self.expired.get_or_insert_default();
+            }
+        }
+        if let Some(expired) = self.expired.take() {
+            // Chunks are made at different times, so all values are arranged anew.
+            self.join(expired.content, seed);
+            self.arrange(incarnations, seed);
+        }
+        self.tidy();
+    }
+
+    /// Returns the time at which an expiry began, unless a snapshot says that: the time of the write that set it.
+    fn default_since(&self, dot: Dot, incarnations: &Incarnations) -> u64 {
+        let rounded = incarnations.time(dot);
+        if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
+    }
+}
+
+impl Scalar {
+    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        mark: u64,
+    ) {
+        match change {
+            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
+            Change::Fold { last: (incarnation, number), total, seen, .. } => {
+                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
+                let is_known =
+                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
+                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
+                    let new = (Dot::new(incarnation, *number), total.clone());
+                    let is_of_site =
+                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
+                }
+            }
+            Change::Write { time, value, seen, .. } => {
+                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
+            }
+            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
+            _ => {}
+        }
+    }
+}
+
+const fn untimed(expiry: &Expiry) -> (Dot, u64) {
+    (expiry.dot, expiry.until)
+}
+
+/// Returns the sums of the scalar itself. They come before those of its fields.
+fn own_sums(sums: &[FieldSum<'_>]) -> SmallVec<[SeenSum; 1]> {
+    sums.iter().take_while(|(field, _)| field.is_none()).map(|(_, sum)| sum.clone()).collect()
+}

@@ -1,0 +1,104 @@
+//! Error replies of commands. The texts are those of Redis, because clients compare them.
+
+use std::borrow::Cow;
+use std::fmt;
+
+/// The result of a command, or of a part of one.
+pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
+
+/// The error reply of a command that was refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Failure(Cow<'static, str>);
+
+/// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
+const REPEATED: usize = 128;
+
+impl Failure {
+    pub(crate) const WRONG_TYPE: Self =
+        Self::new("WRONGTYPE Operation against a key holding the wrong kind of value");
+    pub(crate) const NOT_INTEGER: Self = Self::new("ERR value is not an integer or out of range");
+    pub(crate) const NOT_FLOAT: Self = Self::new("ERR value is not a valid float");
+    pub(crate) const INFINITE: Self = Self::new("ERR increment would produce NaN or Infinity");
+    pub(crate) const TOO_WIDE: Self =
+        Self::new("ERR numbers beyond 1.7e21 need the newest release of Quipu at every site");
+    pub(crate) const OVERFLOW: Self = Self::new("ERR increment or decrement would overflow");
+    pub(crate) const SYNTAX: Self = Self::new("ERR syntax error");
+    pub(crate) const NO_SUCH_KEY: Self = Self::new("ERR no such key");
+    pub(crate) const TOO_LONG: Self =
+        Self::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+
+    pub(crate) const NO_TIMES: Self = Self::new(
+        "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+    );
+    pub(crate) const NO_COUNTS: Self = Self::new(
+        "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.",
+    );
+
+    pub(crate) const NO_SCRIPT: Self = Self::new("NOSCRIPT No matching script. Please use EVAL.");
+
+    pub(crate) const fn new(text: &'static str) -> Self {
+        Self(Cow::Borrowed(text))
+    }
+
+    pub(crate) fn wrong_number(name: &str) -> Self {
+        Self(Cow::Owned(crate::command::wrong_number(name)))
+    }
+
+    pub(crate) fn unknown_subcommand(command: &str, name: &[u8]) -> Self {
+        let name = printable(&name[..name.len().min(REPEATED)]);
+        Self(Cow::Owned(format!("ERR unknown subcommand '{name}'. Try {command} HELP.")))
+    }
+
+    pub(crate) fn wrong_subcommand(command: &str, name: &[u8]) -> Self {
+        let name = printable(&name[..name.len().min(REPEATED)]);
+        let text =
+            format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try {command} HELP.");
+        Self(Cow::Owned(text))
+    }
+
+    pub(crate) fn unknown_option(command: &str, option: &[u8]) -> Self {
+        Self(Cow::Owned(format!("ERR Unrecognized {command} option '{}'", printable(option))))
+    }
+
+    pub(crate) fn no_group(text: fmt::Arguments<'_>) -> Self {
+        Self(Cow::Owned(format!("NOGROUP {}", printable(text.to_string().as_bytes()))))
+    }
+
+    pub(crate) fn unsupported_option(option: &str) -> Self {
+        Self(Cow::Owned(format!("ERR Unsupported option {option}")))
+    }
+
+    pub(crate) fn expire_time(name: &str) -> Self {
+        Self(Cow::Owned(format!("ERR invalid expire time in '{name}' command")))
+    }
+
+    pub(crate) fn unknown_command(name: &[u8], arguments: &[&[u8]]) -> Self {
+        let mut repeated = String::new();
+        for argument in arguments {
+            if repeated.len() >= REPEATED {
+                break;
+            }
+            let rest = &argument[..argument.len().min(REPEATED - repeated.len())];
+            repeated.extend(["'", &printable(rest), "' "]);
+        }
+        let name = printable(&name[..name.len().min(REPEATED)]);
+        Self(Cow::Owned(format!("ERR unknown command '{name}', with args beginning with: {repeated}")))
+    }
+}
+
+impl From<String> for Failure {
+    fn from(text: String) -> Self {
+        Self(Cow::Owned(text))
+    }
+}
+
+/// Replaces the characters that an error reply cannot contain.
+fn printable(text: &[u8]) -> String {
+    String::from_utf8_lossy(text).replace(['\r', '\n', '\0'], " ")
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}

@@ -1,0 +1,361 @@
+//! Replies, independent of the protocol.
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+/// Receives a reply part by part. The parts have the types of RESP3, and a host encodes them in its protocol.
+///
+/// `array` and `set` are followed by as many parts as announced, `map` by twice as many.
+pub trait Output {
+    /// A short text such as `OK`.
+    fn status(&mut self, text: &str);
+    /// An error: a code in upper case, and a sentence.
+    fn error(&mut self, text: &str);
+    /// An integer.
+    fn integer(&mut self, value: i64);
+    /// A byte string.
+    fn bulk(&mut self, value: &[u8]);
+    /// A number with this spelling. In RESP2 it is a byte string.
+    fn number(&mut self, text: &str) {
+        self.bulk(text.as_bytes());
+    }
+    /// A number of a sorted set.
+    fn double(&mut self, value: f64) {
+        self.number(&text_of(value));
+    }
+    /// A boolean. In RESP2 it is 0 or 1.
+    fn boolean(&mut self, value: bool) {
+        self.integer(value.into());
+    }
+    /// An integer of any size. In RESP2 it is a byte string.
+    fn big_number(&mut self, digits: &str) {
+        self.bulk(digits.as_bytes());
+    }
+    /// A text that clients show as it is, with a format such as `txt`. In RESP2 it is a byte string.
+    fn verbatim(&mut self, _format: [u8; 3], text: &[u8]) {
+        self.bulk(text);
+    }
+    /// A null in place of a value.
+    fn null(&mut self);
+    /// A null in place of a list.
+    fn null_array(&mut self);
+    /// The beginning of a list.
+    fn array(&mut self, length: usize);
+    /// The beginning of a list of pairs.
+    fn map(&mut self, pairs: usize);
+    /// The beginning of an unordered list without duplicates.
+    fn set(&mut self, length: usize);
+    /// The beginning of a list of pairs that may repeat. Each pair begins with [`pair`](Output::pair). In RESP2 it is
+    /// two parts of the list.
+    fn pairs(&mut self, pairs: usize);
+    /// The beginning of one of the `pairs`.
+    fn pair(&mut self);
+    /// The beginning of a map from streams to their entries. Each stream begins with [`stream`](Output::stream). In RESP2 the map is
+    /// a list of pairs.
+    fn streams(&mut self, streams: usize);
+    /// The beginning of one of the `streams`.
+    fn stream(&mut self);
+    /// Returns true once the reply has exceeded the receiver's limit, and is discarded. A command whose reply is not bounded by
+    /// the size of its keys then stops.
+    fn is_full(&self) -> bool {
+        false
+    }
+    /// A list of short texts, as the reply to `HELP` is.
+    fn lines(&mut self, lines: &[&str]) {
+        self.array(lines.len());
+        for line in lines {
+            self.status(line);
+        }
+    }
+}
+
+/// Returns a number as Redis 7.0 writes it: with 17 digits, if it has so many.
+pub(crate) fn text_of(value: f64) -> String {
+    #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
+    if value.fract() == 0.0 && value.abs() < 1e17 && (value != 0.0 || value.is_sign_positive()) {
+        (value as i64).to_string()
+    } else {
+        quipu_lua::general(value, 17, false)
+    }
+}
+
+/// A reply as a value, for tests and for hosts without a protocol.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Reply {
+    /// A short text such as `OK`.
+    Status(String),
+    /// An error.
+    Error(String),
+    /// An integer.
+    Integer(i64),
+    /// A byte string.
+    Bulk(Vec<u8>),
+    /// A null.
+    Null,
+    /// A list. A map is a list of alternating keys and values.
+    Array(Vec<Self>),
+}
+
+/// Builds [`Reply`] values.
+#[derive(Clone, Debug, Default)]
+pub struct Replies {
+    /// Incomplete lists, with the number of parts that each lacks.
+    open: Vec<(Vec<Reply>, usize)>,
+    done: Vec<Reply>,
+}
+
+impl Replies {
+    /// Takes the complete replies so far, in order.
+    pub fn take(&mut self) -> Vec<Reply> {
+        std::mem::take(&mut self.done)
+    }
+
+    fn push(&mut self, mut reply: Reply) {
+        while let Some((mut parts, lacking)) = self.open.pop() {
+            parts.push(reply);
+            if lacking > 1 {
+                self.open.push((parts, lacking - 1));
+                return;
+            }
+            reply = Reply::Array(parts);
+        }
+        self.done.push(reply);
+    }
+
+    fn begin(&mut self, length: usize) {
+        if length == 0 {
+            self.push(Reply::Array(Vec::new()));
+        } else {
+            self.open.push((Vec::new(), length));
+        }
+    }
+}
+
+impl Output for Replies {
+    fn status(&mut self, text: &str) {
+        self.push(Reply::Status(text.to_owned()));
+    }
+
+    fn error(&mut self, text: &str) {
+        self.push(Reply::Error(text.to_owned()));
+    }
+
+    fn integer(&mut self, value: i64) {
+        self.push(Reply::Integer(value));
+    }
+
+    fn bulk(&mut self, value: &[u8]) {
+        self.push(Reply::Bulk(value.to_vec()));
+    }
+
+    fn null(&mut self) {
+        self.push(Reply::Null);
+    }
+
+    fn null_array(&mut self) {
+        self.push(Reply::Null);
+    }
+
+    fn array(&mut self, length: usize) {
+        self.begin(length);
+    }
+
+    fn map(&mut self, pairs: usize) {
+        self.begin(2 * pairs);
+    }
+
+    fn set(&mut self, length: usize) {
+        self.begin(length);
+    }
+
+    fn pairs(&mut self, pairs: usize) {
+        self.begin(2 * pairs);
+    }
+
+    fn pair(&mut self) {}
+
+    fn streams(&mut self, streams: usize) {
+        self.begin(streams);
+    }
+
+    fn stream(&mut self) {
+        self.begin(2);
+    }
+}
+
+/// One call of an [`Output`].
+#[derive(Serialize, Deserialize)]
+enum Part<'a> {
+    Status(&'a str),
+    Error(&'a str),
+    Integer(i64),
+    Bulk(&'a Bytes),
+    Null,
+    NullArray,
+    Array(usize),
+    Map(usize),
+    Set(usize),
+    Pairs(usize),
+    Pair,
+    Number(&'a str),
+    Streams(usize),
+    Stream,
+    // Format 6.
+    Boolean(bool),
+    BigNumber(&'a str),
+    Verbatim([u8; 3], &'a Bytes),
+}
+
+/// Replies as bytes, which another site can [play].
+#[derive(Clone, Debug, Default)]
+pub struct Recording(pub Vec<u8>, Room);
+
+/// The room in a [`Recording`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Room {
+    #[default]
+    Unlimited,
+    /// The recording ends at about this length, unless it has only one part.
+    Until(usize),
+    /// A part was left out.
+    Exceeded,
+}
+
+impl Recording {
+    /// Records a reply if the whole recording then has about `limit` bytes at most, or only one part. Returns false otherwise.
+    pub fn within(&mut self, limit: usize, reply: impl FnOnce(&mut Self)) -> bool {
+        let begin = self.0.len();
+        self.1 = Room::Until(limit);
+        reply(self);
+        let fits = std::mem::take(&mut self.1) != Room::Exceeded;
+        if !fits {
+            self.0.truncate(begin);
+            self.0.shrink_to_fit();
+        }
+        fits
+    }
+
+    fn add(&mut self, part: &Part<'_>) {
+        let end = self.0.len()
+            + if let Part::Bulk(value) | Part::Verbatim(_, value) = part { value.len() } else { 0 };
+        if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
+            self.1 = Room::Exceeded;
+            return;
+        }
+        let bytes = std::mem::take(&mut self.0);
+        self.0 = postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
+    }
+}
+
+impl Output for Recording {
+    fn is_full(&self) -> bool {
+        self.1 == Room::Exceeded
+    }
+
+    fn status(&mut self, text: &str) {
+        self.add(&Part::Status(text));
+    }
+
+    fn error(&mut self, text: &str) {
+        self.add(&Part::Error(text));
+    }
+
+    fn integer(&mut self, value: i64) {
+        self.add(&Part::Integer(value));
+    }
+
+    fn bulk(&mut self, value: &[u8]) {
+        self.add(&Part::Bulk(Bytes::new(value)));
+    }
+
+    fn null(&mut self) {
+        self.add(&Part::Null);
+    }
+
+    fn null_array(&mut self) {
+        self.add(&Part::NullArray);
+    }
+
+    fn array(&mut self, length: usize) {
+        self.add(&Part::Array(length));
+    }
+
+    fn map(&mut self, pairs: usize) {
+        self.add(&Part::Map(pairs));
+    }
+
+    fn set(&mut self, length: usize) {
+        self.add(&Part::Set(length));
+    }
+
+    fn pairs(&mut self, pairs: usize) {
+        self.add(&Part::Pairs(pairs));
+    }
+
+    fn pair(&mut self) {
+        self.add(&Part::Pair);
+    }
+
+    fn number(&mut self, text: &str) {
+        self.add(&Part::Number(text));
+    }
+
+    fn streams(&mut self, streams: usize) {
+        self.add(&Part::Streams(streams));
+    }
+
+    fn stream(&mut self) {
+        self.add(&Part::Stream);
+    }
+
+    fn boolean(&mut self, value: bool) {
+        self.add(&Part::Boolean(value));
+    }
+
+    fn big_number(&mut self, digits: &str) {
+        self.add(&Part::BigNumber(digits));
+    }
+
+    fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
+        self.add(&Part::Verbatim(format, Bytes::new(text)));
+    }
+}
+
+/// Writes the replies of a [`Recording`]. Damaged bytes end it.
+pub fn play(mut recording: &[u8], out: &mut dyn Output) {
+    while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
+        match part {
+            Part::Status(text) => out.status(text),
+            Part::Error(text) => out.error(text),
+            Part::Integer(value) => out.integer(value),
+            Part::Bulk(value) => out.bulk(value),
+            Part::Null => out.null(),
+            Part::NullArray => out.null_array(),
+            Part::Array(length) => out.array(length),
+            Part::Map(pairs) => out.map(pairs),
+            Part::Set(length) => out.set(length),
+            Part::Pairs(pairs) => out.pairs(pairs),
+            Part::Pair => out.pair(),
+            Part::Number(text) => out.number(text),
+            Part::Streams(streams) => out.streams(streams),
+            Part::Stream => out.stream(),
+            Part::Boolean(value) => out.boolean(value),
+            Part::BigNumber(digits) => out.big_number(digits),
+            Part::Verbatim(format, text) => out.verbatim(format, text),
+        }
+        recording = rest;
+    }
+}
+
+/// Writes a byte string, or a null.
+pub(crate) fn bulk_or_null(value: Option<&[u8]>, out: &mut dyn Output) {
+    match value {
+        Some(value) => out.bulk(value),
+        None => out.null(),
+    }
+}
+
+/// Writes a length or an index as an integer.
+pub(crate) fn integer_of(count: usize, out: &mut dyn Output) {
+    out.integer(i64::try_from(count).unwrap_or(i64::MAX));
+}

@@ -1,0 +1,96 @@
+//! Random entries of sets, hashes and sorted sets.
+
+use std::collections::BTreeSet;
+
+use super::args::{Arguments, integer, is};
+use super::failure::{Failure, Result};
+use super::output::{Output, bulk_or_null};
+
+/// Maximum random entries with repetitions that a client may request.
+const REPETITIONS: i64 = 10_000_000;
+
+/// Returns at most `count` distinct random indexes below `len`.
+pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng) -> Vec<usize> {
+    if count < len / 3 {
+        let mut chosen = BTreeSet::new();
+        while chosen.len() < count {
+            chosen.insert(rng.usize(..len));
+        }
+        return chosen.into_iter().collect();
+    }
+    let mut chosen: Vec<_> = (0..len).collect();
+    rng.shuffle(&mut chosen);
+    chosen.truncate(count);
+    chosen
+}
+
+/// Parses the number of random entries that a client requests.
+fn random_count(text: &[u8]) -> Result<i64> {
+    match integer(text)? {
+        count if count >= -REPETITIONS => Ok(count),
+        i64::MIN => Err(Failure::new(
+            "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+        )),
+        _ => Err(Failure::new("ERR value is out of range")),
+    }
+}
+
+/// The options of `SRANDMEMBER`, `HRANDFIELD` and `ZRANDMEMBER`.
+pub(crate) struct Random {
+    /// The number of distinct entries, or, if it is negative, of entries with repetitions.
+    count: Option<i64>,
+    with_values: bool,
+}
+
+impl Random {
+    /// Parses the options. `arg` is the one that requests values.
+    pub(crate) fn parse(options: Arguments<'_>, arg: &str) -> Result<Self> {
+        let count = options.first().map(|count| random_count(count)).transpose()?;
+        let with_values = match options {
+            [] | [_] => false,
+            [_, option] if is(option, arg) => true,
+            _ => return Err(Failure::SYNTAX),
+        };
+        if with_values && count.is_some_and(|count| count > i64::MAX / 2) {
+            return Err(Failure::new("ERR value is out of range"));
+        }
+        Ok(Self { count, with_values })
+    }
+
+    /// Replies with some of `len` entries. `entry` returns the one at an index, and `write` writes its value.
+    pub(crate) fn reply<'a, V>(
+        &self,
+        len: usize,
+        rng: &mut fastrand::Rng,
+        entry: impl Fn(usize) -> Option<(&'a [u8], V)>,
+        write: impl Fn(V, &mut dyn Output),
+        out: &mut dyn Output,
+    ) {
+        let Some(count) = self.count else {
+            let chosen = if len == 0 { None } else { entry(rng.usize(..len)) };
+            return bulk_or_null(chosen.map(|(name, _)| name), out);
+        };
+        let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+        // Repetitions are not bounded by the key, so they are drawn while the reply is written.
+        let distinct = if count < 0 { Vec::new() } else { distinct_indexes(len, wanted, rng) };
+        let repeated = if count < 0 && len > 0 { wanted } else { 0 };
+        if self.with_values {
+            out.pairs(distinct.len() + repeated);
+        } else {
+            out.array(distinct.len() + repeated);
+        }
+        let indexes = distinct.into_iter().chain((0..repeated).map(|_| rng.usize(..len)));
+        for (name, value) in indexes.filter_map(entry) {
+            if out.is_full() {
+                return;
+            }
+            if self.with_values {
+                out.pair();
+            }
+            out.bulk(name);
+            if self.with_values {
+                write(value, out);
+            }
+        }
+    }
+}

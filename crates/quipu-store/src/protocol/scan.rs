@@ -1,0 +1,91 @@
+//! The options of `SCAN` and its relatives, and the pages that they return.
+
+use super::args::{integer, is};
+use super::failure::{Failure, Result};
+use super::glob;
+use crate::collections::{Cells, Table};
+
+/// Maximum hidden entries, such as expired keys, that one call of `SCAN` skips.
+const EMPTY: usize = 10_000;
+
+/// The commands that scan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scanned {
+    Keys,
+    Fields,
+    Members,
+}
+
+/// Options of `SCAN`, `HSCAN`, `SSCAN` and `ZSCAN`.
+pub(crate) struct Scan<'a> {
+    from: usize,
+    count: usize,
+    pub(crate) pattern: Option<&'a [u8]>,
+    pub(crate) kind: Option<&'a [u8]>,
+    pub(crate) names_only: bool,
+}
+
+impl<'a> Scan<'a> {
+    pub(crate) fn parse(cursor: &[u8], options: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
+        let invalid = Failure::new("ERR invalid cursor");
+        let from = std::str::from_utf8(cursor).ok().and_then(|cursor| cursor.parse().ok()).ok_or(invalid)?;
+        let mut scan = Self { from, count: 10, pattern: None, kind: None, names_only: false };
+        let mut rest = options.iter();
+        while let Some(option) = rest.next() {
+            if is(option, "novalues") && scanned == Scanned::Fields {
+                scan.names_only = true;
+                continue;
+            }
+            let value = rest.next().ok_or(Failure::SYNTAX)?;
+            match () {
+                () if is(option, "count") => {
+                    scan.count = usize::try_from(integer(value)?)
+                        .ok()
+                        .filter(|count| *count > 0)
+                        .ok_or(Failure::SYNTAX)?;
+                }
+                () if is(option, "match") => scan.pattern = Some(value),
+                () if is(option, "type") && scanned == Scanned::Keys => scan.kind = Some(value),
+                () => return Err(Failure::SYNTAX),
+            }
+        }
+        Ok(scan)
+    }
+
+    /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole, whatever `COUNT` is, because
+    /// clients of Redis rely on it.
+    pub(crate) fn of_parts(is_small: bool, arguments: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
+        let mut scan = Self::parse(arguments[1], &arguments[2..], scanned)?;
+        if is_small {
+            scan.count = usize::MAX;
+        }
+        Ok(scan)
+    }
+
+    /// Returns the same scan from its beginning.
+    pub(crate) const fn restarted(self) -> Self {
+        Self { from: 0, ..self }
+    }
+
+    /// Returns all matching entries of a small hash or set, whatever `COUNT` is.
+    pub(crate) fn all<T>(&self, entries: impl Iterator<Item = T>, name: impl Fn(&T) -> &[u8]) -> Vec<T> {
+        let fits = |entry: &T| self.pattern.is_none_or(|pattern| glob::fits(pattern, name(entry)));
+        entries.filter(|entry| self.from == 0 && fits(entry)).collect()
+    }
+
+    /// Returns the matching ones of the next `count` entries among `cells` that are shown, and the cursor to continue from,
+    /// which is 0 at the end.
+    pub(crate) fn page<'b, V>(
+        &self,
+        table: &'b Table<V>,
+        cells: &Cells,
+        is_shown: impl Fn(&[u8], &V) -> bool,
+    ) -> (usize, Vec<(&'b [u8], &'b V)>) {
+        let mut cells = cells.from(u32::try_from(self.from).unwrap_or(u32::MAX));
+        let entries = cells.by_ref().take(self.count.saturating_add(EMPTY)).filter_map(|cell| table.at(cell));
+        let mut found: Vec<_> =
+            entries.filter(|(name, value)| is_shown(name, value)).take(self.count).collect();
+        found.retain(|(name, _)| self.pattern.is_none_or(|pattern| glob::fits(pattern, name)));
+        (cells.next().map_or(0, |cell| cell as usize), found)
+    }
+}

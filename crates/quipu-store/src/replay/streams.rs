@@ -1,0 +1,226 @@
+//! The source's commands for streams. Since Redis 8.2, a removal says what happens to the references of consumer groups.
+
+use super::{PRODUCER_IDS, Translation, listed, number};
+use crate::protocol::is;
+use crate::store::Store;
+use crate::types::Stream;
+use crate::types::stream::commands::id;
+use crate::types::stream::id::Id;
+
+/// The effect of a removal on entries that consumer groups refer to.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum References {
+    /// The entries stay pending.
+    #[default]
+    Keep,
+    /// They are no longer pending.
+    Delete,
+    /// They are not removed.
+    Acked,
+}
+
+impl References {
+    fn parse(arg: &[u8]) -> Option<Self> {
+        let all = [("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)];
+        all.into_iter().find(|(name, _)| is(arg, name)).map(|(_, references)| references)
+    }
+}
+
+/// The options of `XADD` and `XTRIM`, and the arguments after them.
+#[derive(Default)]
+struct Options<'a, 'b> {
+    /// `MAXLEN` or `MINID` with its arguments.
+    trim: &'b [&'a [u8]],
+    references: References,
+    has_producer: bool,
+    rest: &'b [&'a [u8]],
+}
+
+impl<'a, 'b> Options<'a, 'b> {
+    fn parse(args: &'b [&'a [u8]]) -> Option<Self> {
+        let mut options = Self { rest: args, ..Self::default() };
+        while let [arg, rest @ ..] = options.rest {
+            let length = if is(arg, "maxlen") || is(arg, "minid") {
+                let length = 2 + usize::from([&b"="[..], b"~"].contains(rest.first()?));
+                options.trim = options.rest.get(..length)?;
+                length
+            } else if is(arg, "idmp") || is(arg, "idmpauto") {
+                options.has_producer = true;
+                2 + usize::from(is(arg, "idmp"))
+            } else if let Some(references) = References::parse(arg) {
+                options.references = references;
+                1
+            } else if is(arg, "limit") {
+                // The source has replaced `~` by the exact result, and a replica ignores the limit.
+                2
+            } else if is(arg, "nomkstream") {
+                1
+            } else {
+                break;
+            };
+            options.rest = options.rest.get(length..)?;
+        }
+        Some(options)
+    }
+
+    /// Returns the entries that the trim removes after the entry `new` was added.
+    fn trimmed(&self, stream: &Stream, new: Option<Id>) -> Option<Vec<Id>> {
+        let ids = stream.range(Id::MIN, Id::MAX).map(|entry| entry.id).chain(new);
+        let may_go = |id: &Id| self.references != References::Acked || !is_referenced(stream, *id, None);
+        // No group has acknowledged an entry that it has not read.
+        let read =
+            stream.groups().map(|group| group.last).min().filter(|_| self.references == References::Acked);
+        let ids = ids.take_while(|id| read.is_none_or(|read| *id <= read));
+        let limit = self.trim.last()?;
+        Some(if is(self.trim[0], "minid") {
+            let first = id(limit, 0).ok()?;
+            ids.take_while(|id| *id < first).filter(may_go).collect()
+        } else {
+            let surplus = (stream.len() + usize::from(new.is_some())).saturating_sub(number(limit)?);
+            ids.filter(may_go).take(surplus).collect()
+        })
+    }
+}
+
+impl Store {
+    /// Returns `None` if the command runs as it is.
+    pub(crate) fn translate_stream<'a>(
+        &self,
+        name: &str,
+        stored: &[u8],
+        args: &[&'a [u8]],
+    ) -> Option<Translation<'a>> {
+        let (key, rest) = (args[1], &args[2..]);
+        let stream = || self.stream(stored).ok().flatten();
+        match (name, rest) {
+            ("xadd", _) => {
+                let options = Options::parse(rest)?;
+                let new = *options.rest.first()?;
+                if options.has_producer && new == b"*" {
+                    // The source has recognized a duplicate.
+                    return Some(Translation::default());
+                }
+                // Clients may have added newer entries here.
+                let mut add = Translation::of(&[&[b"XADD", key, b"LATE"], options.rest].concat());
+                add.lacks = options.has_producer.then_some(PRODUCER_IDS);
+                trim(add, key, stream(), &options, id(new, 0).ok())
+            }
+            ("xtrim", _) => {
+                let options = Options::parse(rest).filter(|options| options.rest.is_empty())?;
+                trim(Translation::default(), key, stream(), &options, None)
+            }
+            ("xdelex", _) => delete(key, stream(), None, rest),
+            ("xackdel", [group, rest @ ..]) => delete(key, stream(), Some(group), rest),
+            ("xnack", [group, mode, rest @ ..]) => give_back(key, stream()?, group, mode, rest),
+            _ => None,
+        }
+    }
+}
+
+/// Returns true if a translated `XADD` has not received the ID that it names.
+pub(crate) fn is_renumbered(args: &[&[u8]], given: &[u8]) -> bool {
+    args.get(3).and_then(|wanted| id(wanted, 0).ok()).is_some_and(|wanted| id(given, 0).ok() != Some(wanted))
+}
+
+/// Returns true if a group has not read an entry, or has it pending. The group `except` has just acknowledged it.
+fn is_referenced(stream: &Stream, id: Id, except: Option<&[u8]>) -> bool {
+    stream
+        .groups()
+        .any(|group| group.last < id || Some(&group.name[..]) != except && group.pending.at(id).is_some())
+}
+
+fn trim<'a>(
+    before: Translation<'a>,
+    key: &'a [u8],
+    stream: Option<&Stream>,
+    options: &Options<'a, '_>,
+    new: Option<Id>,
+) -> Option<Translation<'a>> {
+    if options.trim.is_empty() {
+        return Some(before);
+    }
+    let plain = [&[b"XTRIM", key], options.trim].concat();
+    let Some(stream) = stream.filter(|stream| stream.groups().next().is_some()) else {
+        return Some(before.and(&plain, []));
+    };
+    Some(match options.references {
+        References::Keep => before.and(&plain, []),
+        References::Delete => {
+            acknowledge(before, key, stream, &options.trimmed(stream, new)?).and(&plain, [])
+        }
+        References::Acked => with_ids(before, &[b"XDEL", key], &options.trimmed(stream, new)?),
+    })
+}
+
+/// Translates `XDELEX`, or `XACKDEL` if there is a group.
+fn delete<'a>(
+    key: &'a [u8],
+    stream: Option<&Stream>,
+    group: Option<&'a [u8]>,
+    args: &[&'a [u8]],
+) -> Option<Translation<'a>> {
+    let (ids, options) = listed(args, "ids", 1)?;
+    let references = options.first().map_or(Some(References::Keep), |arg| References::parse(arg))?;
+    let mut ids = ids.iter().map(|text| id(text, 0).ok()).collect::<Option<Vec<_>>>()?;
+    let mut all = Translation::default();
+    let Some(stream) = stream else { return Some(all) };
+    if let Some(name) = group {
+        ids.retain(|id| stream.group(name).is_some_and(|group| group.pending.at(*id).is_some()));
+        all = with_ids(all, &[b"XACK", key, name], &ids);
+    }
+    match references {
+        References::Keep => {}
+        References::Delete => all = acknowledge(all, key, stream, &ids),
+        References::Acked => ids.retain(|id| !is_referenced(stream, *id, group)),
+    }
+    Some(with_ids(all, &[b"XDEL", key], &ids))
+}
+
+/// Translates `XNACK`. The entries stay pending for a consumer without a name, as they do after `RESTORE`.
+fn give_back<'a>(
+    key: &'a [u8],
+    stream: &Stream,
+    name: &'a [u8],
+    mode: &[u8],
+    args: &[&'a [u8]],
+) -> Option<Translation<'a>> {
+    let ((ids, options), group) = (listed(args, "ids", 1)?, stream.group(name)?);
+    let forces = options.iter().any(|arg| is(arg, "force"));
+    let given =
+        options.iter().skip_while(|arg| !is(arg, "retrycount")).nth(1).and_then(|count| number(count));
+    let mut all = Translation::default();
+    for text in ids {
+        let id = id(text, 0).ok()?;
+        let Some(before) = group.pending.at(id).map(|pending| pending.count).or(forces.then_some(0)) else {
+            continue;
+        };
+        let count = match given {
+            Some(count) => count as u64,
+            None if is(mode, "fatal") => i64::MAX.cast_unsigned(),
+            None => before.saturating_sub(is(mode, "silent").into()),
+        };
+        // A claim would remove the reference to a removed entry.
+        if stream.has_entry(id) {
+            let claim: [&[u8]; 11] =
+                [b"XCLAIM", key, name, b"", b"0", text, b"TIME", b"0", b"FORCE", b"JUSTID", b"RETRYCOUNT"];
+            all = all.and(&claim, [count.to_string()]);
+        }
+    }
+    Some(all)
+}
+
+/// Adds commands after which no group has these entries pending.
+fn acknowledge<'a>(mut all: Translation<'a>, key: &'a [u8], stream: &Stream, ids: &[Id]) -> Translation<'a> {
+    for group in stream.groups().filter(|_| !ids.is_empty()) {
+        all = with_ids(all, &[b"XACK", key], ids);
+        if let Some(call) = all.calls.last_mut() {
+            call.args.insert(2, group.name.clone().into());
+        }
+    }
+    all
+}
+
+/// Adds a command that ends with IDs, unless there are none.
+fn with_ids<'a>(all: Translation<'a>, args: &[&'a [u8]], ids: &[Id]) -> Translation<'a> {
+    if ids.is_empty() { all } else { all.and(args, ids.iter().map(Id::to_string)) }
+}

@@ -1,0 +1,183 @@
+//! Snapshots of the whole content, made in chunks while the store keeps working.
+//!
+//! A snapshot consists of a head and chunks. Chunks are taken at different times, so a key may already hold changes made
+//! after the head was taken. A restored store must therefore receive all frames after the head's version again, at
+//! least up to the version at which the last chunk was taken. Until then its content does not match its version.
+//! Applying a change twice is harmless if all later changes follow.
+//!
+//! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry sets values aside or
+//! brings them back. The next chunk then has the whole key, so that further moves cannot hold up the snapshot.
+
+mod merge;
+
+use quipu_crdt::{ReplicaId, VersionVector};
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::Store;
+use super::flush::Recent;
+use super::homes::Decisions;
+use crate::causal::{Dot, Incarnations, Times};
+use crate::format::TIMED;
+use crate::frame::{Frame, FrameError, check_format};
+use crate::keyspace::{Image, MoreImage, Object};
+pub use merge::LoadedSnapshot;
+
+/// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cursor {
+    /// The cell of a key, and the cell from which its parts are still to be copied.
+    cell: u32,
+    part: u32,
+    /// The [number of moves](crate::keyspace::Moves::count) at the previous chunk.
+    moves: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Head {
+    version: u8,
+    now: u64,
+    incarnations: Incarnations,
+}
+
+/// The part of a head that format 5 has added: what a flush of another site needs.
+#[derive(Default, Serialize, Deserialize)]
+struct Flushes<'a> {
+    /// The number up to which flushes have removed the changes of each incarnation.
+    removed: Vec<u64>,
+    /// Encoded frames.
+    #[serde(borrow)]
+    recent: Vec<&'a Bytes>,
+}
+
+/// A part of the keys.
+#[derive(Serialize, Deserialize)]
+struct SnapshotChunk<'a> {
+    /// The ids of the incarnations that changes in this chunk refer to by index.
+    ids: Vec<ReplicaId>,
+    /// True if the first key has further cells of the previous chunk's last one.
+    continues: bool,
+    #[serde(borrow)]
+    keys: Vec<(&'a Bytes, Image<'a>)>,
+}
+
+/// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk, unless there is
+/// none.
+type More<'a> = Vec<(usize, MoreImage<'a>)>;
+
+impl Store {
+    /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
+    /// the chunks.
+    pub fn snapshot_head(&self) -> Vec<u8> {
+        let head = Head { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
+        let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
+        if self.format < TIMED {
+            return head;
+        }
+        let (removed, recent) = self.recent.parts();
+        let recent: Vec<&Bytes> = recent.map(|frame| Bytes::new(&frame.bytes)).collect();
+        let more =
+            (self.incarnations.times(), Flushes { removed: removed.to_vec(), recent }, &self.decisions);
+        let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
+        self.decisions.extend_head(head, self.format)
+    }
+
+    /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next chunk
+    /// begins, or `None` after the last chunk.
+    pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
+        let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
+        let is_moved = from.part > 0 && self.keys.moves.has_since(from.cell, from.moves);
+        let (mut cell, mut part) = (from.cell, if is_moved { 0 } else { from.part });
+        // The previous chunk's last key may have been removed meanwhile.
+        let continues = part > 0 && self.keys.at(cell).is_some();
+        let (mut size, mut contents) = (0, Vec::new());
+        while cell < end && size < limit {
+            if let Some((name, content)) = self.keys.at(cell) {
+                let room = if is_moved && cell == from.cell { usize::MAX } else { limit - size };
+                let (until, taken) = content.chunk(part, room);
+                size += name.len() + taken;
+                contents.push((name, content, part..until.unwrap_or(u32::MAX)));
+                if let Some(until) = until {
+                    part = until;
+                    break;
+                }
+            }
+            (cell, part) = (cell + 1, 0);
+        }
+        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
+        let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
+        let mut bytes = postcard::to_allocvec(&chunk).expect("a piece has no part that cannot be encoded");
+        let more = contents.iter().enumerate();
+        let more: More<'_> = more
+            .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
+            .collect();
+        if !more.is_empty() {
+            bytes = postcard::to_extend(&more, bytes).expect("a piece has no part that cannot be encoded");
+        }
+        (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves.count() }))
+    }
+
+    /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in [`Store::new`].
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_head`].
+    pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
+        let format = check_format(head)?;
+        let damaged = FrameError::Malformed { at: 1 };
+        let (head, rest) = postcard::take_from_bytes::<Head>(head).map_err(|_| damaged)?;
+        let ((times, Flushes { removed, recent }, mut decisions), rest) = if format < TIMED {
+            Default::default()
+        } else {
+            postcard::take_from_bytes::<(Times, Flushes<'_>, Decisions)>(rest).map_err(|_| damaged)?
+        };
+        decisions.read_head(rest, format).ok_or(damaged)?;
+        let mut store = Self::new(me, seed);
+        store.incarnations = Incarnations::restored(head.incarnations, times).ok_or(damaged)?;
+        let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
+        store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
+        store.me = store.incarnations.index_of(me);
+        store.format = format;
+        store.decisions = decisions;
+        store.decisions.find_others(me);
+        store.set_time(head.now);
+        Ok(store)
+    }
+
+    /// Adds a chunk of the snapshot that this store was restored from.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
+    pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
+        let damaged = FrameError::Malformed { at: 0 };
+        let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
+        let more: More<'_> =
+            if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
+        if !self.incarnations.has_room_for(&chunk.ids) {
+            return Err(damaged);
+        }
+        let names: Vec<_> = chunk.ids.iter().map(|id| self.incarnations.index_of(*id)).collect();
+        // An index that is out of range can only come from damaged bytes. It is read as the first incarnation.
+        let name = |dot: Dot| {
+            Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
+        };
+        let seed = self.keys.seed();
+        let mut more = more.into_iter().peekable();
+        for (index, (key, snapshot)) in chunk.keys.into_iter().enumerate() {
+            let more = more.next_if(|(at, _)| *at == index).map(|(_, more)| more);
+            self.keys.restore(key, |object| {
+                if index > 0 || !chunk.continues {
+                    *object = Object::default();
+                }
+                object.restore(snapshot, more, &name, (&self.incarnations, seed));
+            });
+            self.note_missing(key);
+        }
+        self.learn_places();
+        Ok(())
+    }
+
+    /// Returns true if the store knows all changes of `version`.
+    pub fn knows(&self, version: &VersionVector) -> bool {
+        version.iter().all(|change| self.knows_change(change))
+    }
+}

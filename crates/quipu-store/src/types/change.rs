@@ -1,0 +1,280 @@
+//! The encoding of changes in frames, for the log and for other sites.
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::{AnyChange, Kind};
+use crate::causal::{Dot, Incarnation, Incarnations};
+use crate::database::RESERVED;
+use crate::format::OLDEST;
+use crate::number::Number;
+use crate::store::Home;
+use crate::types::string::Digit;
+
+/// One change of one key. Its author numbers it. It removes only what its author had seen.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Change<'a> {
+    /// The sum of the author's increments is now `total`. It has grown by `by` since the author's previous increment.
+    Increment {
+        #[serde(borrow)]
+        at: Target<'a>,
+        total: Number,
+        by: Number,
+    },
+    /// The author drops its part of a sketch, which others have removed.
+    DropOwn { key: &'a Bytes },
+    /// Writes a value in place of everything that the author had seen under the key or field. Unless `keeps_expiry` is
+    /// set, the key then has no expiry.
+    Write {
+        #[serde(borrow)]
+        at: Target<'a>,
+        /// The author's wall clock in milliseconds.
+        time: u64,
+        value: &'a Bytes,
+        keeps_expiry: bool,
+        seen: SeenSums<'a>,
+    },
+    /// Removes everything that the author had seen under the key or field.
+    Clear {
+        #[serde(borrow)]
+        at: Target<'a>,
+        seen: SeenSums<'a>,
+    },
+    /// Adds members to a set.
+    Add {
+        key: &'a Bytes,
+        #[serde(borrow)]
+        members: Vec<&'a Bytes>,
+    },
+    /// Removes members from a set.
+    Remove {
+        key: &'a Bytes,
+        #[serde(borrow)]
+        members: Vec<&'a Bytes>,
+    },
+    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
+    Expire { key: &'a Bytes, expiry: u64 },
+    /// Adds registers to the author's part of a sketch.
+    Sketch { key: &'a Bytes, registers: &'a Bytes },
+    /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
+    /// all others.
+    Fold {
+        #[serde(borrow)]
+        at: Target<'a>,
+        last: (ReplicaId, u64),
+        total: Number,
+        seen: SeenSums<'a>,
+    },
+    /// Changes the part of one type. Format 5 adds this kind, and types after sketches need no other.
+    Part {
+        key: &'a Bytes,
+        #[serde(borrow)]
+        change: AnyChange<'a>,
+    },
+    /// Writes a value that begins as an earlier one and then has these bytes from `from` on. It replaces everything that the
+    /// author had seen under the key, except the expiry. Format 5.
+    Patch {
+        key: &'a Bytes,
+        base: Base,
+        /// The author's wall clock in milliseconds.
+        time: u64,
+        from: u64,
+        bytes: &'a Bytes,
+        #[serde(borrow)]
+        seen: SeenSums<'a>,
+    },
+    /// Writes out the value that an earlier patch has made, for sites that could not apply it. Format 5.
+    Value { key: &'a Bytes, of: (ReplicaId, u64), value: &'a Bytes },
+    /// Hides the values that were written before `until`, and replaces the expiries that the author had seen, except those
+    /// at the times in `keeps`. `since` is the time since which the author's expiries have kept the key alive. If that is not
+    /// before `until`, this is a mark: the author writes to a key after its expiry.
+    Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
+    /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
+    /// expiries that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `increments` are the
+    /// removed increments of other incarnations.
+    Free {
+        key: &'a Bytes,
+        from: u64,
+        until: u64,
+        marks: Vec<(ReplicaId, u64)>,
+        #[serde(borrow)]
+        increments: Vec<FreedIncrements<'a>>,
+        keeps: Vec<u64>,
+    },
+    /// Removes everything that the author had seen, except the [reserved](crate::RESERVED) key. Since format 5.
+    Flush,
+    /// Names the site that decides about the keys with a prefix. Since format 5.
+    Home { prefix: &'a Bytes, home: Home },
+    /// The result of a request that another incarnation has sent to the author, which is a home. An empty reply means that the
+    /// request never runs. The incarnation has the results of all its requests before the number `before`. Since format 5.
+    Result { incarnation: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
+    /// Changes one bit of a string. Since format 5.
+    Bit { key: &'a Bytes, at: u32, digit: Digit },
+    /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and each later one the next. Since
+    /// format 6.
+    Series { incarnation: ReplicaId, from: u64, token: u64 },
+}
+
+/// The value that a patch changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Base {
+    /// An empty string.
+    Empty,
+    /// That of the author's change with this number.
+    Own(u64),
+    /// That of another incarnation's change.
+    Other(ReplicaId, u64),
+}
+
+impl Base {
+    /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the patch itself stands for
+    /// a value that nobody has.
+    pub(crate) fn dot(self, author: Dot, incarnations: &Incarnations) -> Option<Dot> {
+        let (incarnation, number) = match self {
+            Self::Empty => return None,
+            Self::Own(number) => (Some(author.incarnation()), number),
+            Self::Other(incarnation, number) => (incarnations.find(incarnation), number),
+        };
+        Some(incarnation.map_or(author, |incarnation| Dot::new(incarnation, number.max(1))))
+    }
+}
+
+/// A key, or a field of a hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Target<'a> {
+    #[serde(borrow)]
+    pub(crate) key: &'a Bytes,
+    #[serde(borrow)]
+    pub(crate) field: Option<&'a Bytes>,
+}
+
+/// The sum of another incarnation's increments that the author of a change had seen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeenSum<L = Incarnation> {
+    pub(crate) incarnation: L,
+    pub(crate) total: Number,
+}
+
+/// The increments of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
+pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
+
+/// One of them, with the index of its incarnation in this store.
+pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
+
+/// The string or a field, the last increment of another incarnation's sum, and the sum.
+pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
+
+/// Returns the removed increments of known incarnations in the order of fields. Those of the string itself come first.
+pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, incarnations: &Incarnations) -> Vec<FieldSum<'a>> {
+    let known = seen.iter().filter_map(|(field, sum)| {
+        let incarnation = incarnations.find(sum.incarnation)?;
+        Some((field.map(|field| &field[..]), SeenSum { incarnation, total: sum.total.clone() }))
+    });
+    let mut sums: Vec<_> = known.collect();
+    sums.sort_by_key(|(field, _)| *field);
+    sums
+}
+
+impl<'a> Target<'a> {
+    pub(crate) fn key(key: &'a [u8]) -> Self {
+        Self { key: Bytes::new(key), field: None }
+    }
+
+    pub(crate) fn field(key: &'a [u8], field: &'a [u8]) -> Self {
+        Self { key: Bytes::new(key), field: Some(Bytes::new(field)) }
+    }
+}
+
+impl Change<'_> {
+    /// The first format that has this kind of change.
+    pub(crate) const fn format(&self) -> u8 {
+        if matches!(self, Self::Series { .. }) {
+            6
+        } else if matches!(
+            self,
+            Self::Part { .. }
+                | Self::Patch { .. }
+                | Self::Value { .. }
+                | Self::Expiry { .. }
+                | Self::Free { .. }
+                | Self::Flush
+                | Self::Home { .. }
+                | Self::Result { .. }
+                | Self::Bit { .. }
+        ) {
+            5
+        } else {
+            OLDEST
+        }
+    }
+
+    /// Returns true if the change can add a value. Removals and expiries add none.
+    pub(crate) fn writes(&self) -> bool {
+        use Change::{Add, Increment, Part, Patch, Sketch, Write};
+        match self {
+            Part { change, .. } => change.adds(),
+            Self::Bit { digit, .. } => *digit != Digit::Zero,
+            _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Sketch { .. } | Patch { .. }),
+        }
+    }
+
+    /// Returns the field that changes.
+    pub(crate) fn field(&self) -> Option<&[u8]> {
+        match self {
+            Self::Increment { at, .. }
+            | Self::Write { at, .. }
+            | Self::Clear { at, .. }
+            | Self::Fold { at, .. } => at.field.map(|field| &field[..]),
+            _ => None,
+        }
+    }
+
+    /// Returns the type that the change is for, if it leaves all other content of the key as it is.
+    pub(crate) fn part(&self) -> Option<Kind> {
+        match self {
+            Self::Add { .. } | Self::Remove { .. } => Some(Kind::Set),
+            Self::Part { change: AnyChange::SortedSet(_), .. } => Some(Kind::SortedSet),
+            Self::Part { change: AnyChange::List(_), .. } => Some(Kind::List),
+            _ => self.field().map(|_| Kind::Hash),
+        }
+    }
+
+    /// Returns true if the change can change the expiries of its key.
+    pub(crate) const fn is_of_expiries(&self) -> bool {
+        match self {
+            Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
+            Self::Clear { at, .. } => at.field.is_none(),
+            Self::Expire { .. } | Self::Expiry { .. } | Self::Free { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Returns true if the change removes everything that the author had seen under its key.
+    pub(crate) const fn removes_key(&self) -> bool {
+        matches!(self, Self::Clear { at, .. } | Self::Write { at, .. } if at.field.is_none())
+    }
+
+    /// The key that changes, or an empty one if all change.
+    pub(crate) fn key(&self) -> &[u8] {
+        match self {
+            Self::Increment { at, .. }
+            | Self::Write { at, .. }
+            | Self::Clear { at, .. }
+            | Self::Fold { at, .. } => at.key,
+            Self::DropOwn { key }
+            | Self::Add { key, .. }
+            | Self::Remove { key, .. }
+            | Self::Expire { key, .. }
+            | Self::Sketch { key, .. }
+            | Self::Patch { key, .. }
+            | Self::Value { key, .. }
+            | Self::Part { key, .. }
+            | Self::Expiry { key, .. }
+            | Self::Free { key, .. }
+            | Self::Bit { key, .. } => key,
+            Self::Flush => &[],
+            Self::Home { .. } | Self::Result { .. } | Self::Series { .. } => RESERVED,
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! `INCR` and related commands. The increments of all sites add up.
+
+pub(crate) mod once;
+pub(crate) mod sources;
+pub(crate) mod windows;
+
+use crate::number::{Number, parse_integer};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::store::Store;
+use crate::types::Kind;
+use crate::types::string::Shown;
+
+pub(crate) fn incr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, arguments[0], 1, out)
+}
+
+pub(crate) fn decr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, arguments[0], -1, out)
+}
+
+pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, arguments[0], integer(arguments[1])?, out)
+}
+
+pub(crate) fn decrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let by = integer(arguments[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
+    increment(store, arguments[0], by, out)
+}
+
+fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result {
+    if let Some(sum) = store.quick_increment(key, by) {
+        out.integer(sum);
+        return Ok(());
+    }
+    store.refresh(key);
+    let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
+    let sum = whole_sum(shown.as_ref(), by, Failure::NOT_INTEGER)?;
+    store.increment(key, &by.into());
+    out.integer(sum);
+    Ok(())
+}
+
+/// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
+/// then accepted.
+pub(crate) fn whole_sum(shown: Option<&Shown<'_>>, by: i64, failure: Failure) -> Result<i64> {
+    let before = match shown {
+        None | Some(Shown::Nothing) => Some(Number::ZERO),
+        Some(Shown::Bytes(bytes)) => parse_integer(bytes).map(Number::from),
+        Some(Shown::Text(bytes)) => parse_integer(bytes).map(Number::from),
+        Some(Shown::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
+    };
+    let Some(before) = before else { return Err(failure) };
+    let too_large = if before.as_integer().is_some() { Failure::OVERFLOW } else { failure };
+    before.plus(&by.into()).as_integer().ok_or(too_large)
+}
+
+pub(crate) fn incrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let key = arguments[0];
+    store.of_kind(key, Kind::String)?;
+    let by = decimal(arguments[1], Failure::INFINITE)?;
+    store.refresh(key);
+    let shown = store.get(key).map(|content| content.shown(&store.incarnations));
+    let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;
+    store.increment(key, &by);
+    out.bulk(sum.to_string().as_bytes());
+    Ok(())
+}
+
+/// Parses a decimal. Fails with `infinite` if the text stands for infinity.
+pub(crate) fn decimal(text: &[u8], infinite: Failure) -> Result<Number> {
+    let size = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
+    let is_infinite = is(size, "inf") || is(size, "infinity");
+    Number::parse(text).ok_or(if is_infinite { infinite } else { Failure::NOT_FLOAT })
+}
+
+/// Returns the result of a decimal increment.
+pub(crate) fn sum(store: &Store, shown: Option<&Shown<'_>>, by: &Number, failure: Failure) -> Result<Number> {
+    let before = shown.map_or(Some(Number::ZERO), Shown::to_number).ok_or(failure)?;
+    let sum = before.checked_plus(by).ok_or(Failure::INFINITE)?;
+    if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(Failure::TOO_WIDE) }
+}

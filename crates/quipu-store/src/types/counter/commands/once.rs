@@ -1,0 +1,47 @@
+//! Commands that count an event once, however often they are repeated.
+
+use super::whole_sum;
+use crate::format::IDS;
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::store::Store;
+use crate::types::Kind;
+use crate::types::counter::ids::Digest;
+
+/// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
+pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, by) = (arguments[0], integer(arguments[1])?);
+    if !is(arguments[2], "id") {
+        return Err(Failure::wrong_number("quipu.incrby"));
+    }
+    let (sum, new) = look(store, key, by, arguments[3])?;
+    if let Some(id) = new {
+        store.refresh(key);
+        store.count_once(key, id, by);
+    }
+    out.integer(sum);
+    Ok(())
+}
+
+/// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
+pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
+    if store.format() < IDS {
+        return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which knows no ids"));
+    }
+    if id.is_empty() {
+        return Err(Failure::new("ERR the id is empty, so it cannot tell one event from another"));
+    }
+    let id = digest(id);
+    let known = store.counted(key, &id);
+    if let Some(known) = known.filter(|known| *known != by) {
+        return Err(Failure::from(format!("ERR this id was counted with {known}")));
+    }
+    let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
+    let sum = whole_sum(shown.as_ref(), if known.is_some() { 0 } else { by }, Failure::NOT_INTEGER)?;
+    Ok((sum, Some(id).filter(|_| known.is_none())))
+}
+
+/// Returns the beginning of the SHA-1 hash of an id.
+fn digest(id: &[u8]) -> Digest {
+    let hash = sha1_smol::Sha1::from(id).digest().bytes();
+    *hash.first_chunk().expect("a hash has 20 bytes")
+}

@@ -1,0 +1,169 @@
+//! Windows: the number of events in the last seconds, minutes or hours.
+//!
+//! A window is a hash. Each field is a *bucket*: its name is the time at which it begins, and its value a counter. So the events of
+//! all sites add up, also those that arrive late. Whoever begins a bucket removes the old ones, and prolongs the key. One more field
+//! has the length of the window, unless that is an hour.
+
+use std::ops::Range;
+
+use crate::command::usage;
+use crate::keyspace::{Content, NEVER};
+use crate::number::{Number, parse_integer};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::store::Store;
+
+/// The length of a new window in seconds, unless a command says something else.
+const SECONDS: i64 = 3600;
+
+/// The longest window: ten years, in seconds.
+const LONGEST: i64 = 10 * 366 * 24 * 3600;
+
+/// The field with the length of a window in seconds.
+const LENGTH: &[u8] = b"last";
+
+/// The times that are in milliseconds: from 1973 to 5138. In another unit, a time of today is outside.
+const MILLIS: Range<u64> = 100_000_000_000..100_000_000_000_000;
+
+/// The time by which the clock of a client can be ahead, in milliseconds.
+const AHEAD: u64 = 600_000;
+
+/// Number of buckets in a window. A hash with that many fields needs little memory.
+const BUCKETS: u64 = 60;
+
+/// The options of the commands.
+struct Options {
+    /// The time of the event, in milliseconds.
+    at: u64,
+    /// The length of the window, in seconds.
+    seconds: i64,
+}
+
+impl Options {
+    fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
+        let misuse = || Failure::wrong_number("quipu.window");
+        let (pairs, []) = args.as_chunks::<2>() else { return Err(misuse()) };
+        let (mut at, mut seconds) = (now, window.seconds);
+        for [option, value] in pairs {
+            match integer(value)? {
+                time if is(option, "at") => at = millis(time, now)?,
+                length @ 1..=LONGEST if is(option, "last") => seconds = length,
+                _ if is(option, "last") => {
+                    return Err(Failure::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
+                }
+                _ => return Err(misuse()),
+            }
+        }
+        Ok(Self { at, seconds })
+    }
+
+    /// The length of the window, in milliseconds.
+    const fn length(&self) -> u64 {
+        1000 * self.seconds.unsigned_abs()
+    }
+
+    /// The length of a bucket.
+    const fn width(&self) -> u64 {
+        self.length().div_ceil(BUCKETS)
+    }
+}
+
+/// Returns the time of an event. A time in another unit would make it too old for every window, or one of today.
+fn millis(time: i64, now: u64) -> Result<u64> {
+    let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
+    let time = known.ok_or(Failure::new(
+        "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
+    ))?;
+    if time > now + AHEAD {
+        return Err(Failure::new("ERR AT is more than ten minutes ahead of the server's clock"));
+    }
+    Ok(time.min(now))
+}
+
+/// `QUIPU.WINDOW`: adds to a window, or counts what is in it.
+pub(crate) fn window(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match arguments {
+        [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
+        [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
+        _ => usage::help("quipu.window", arguments, out),
+    }
+}
+
+/// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
+fn add(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, by, now) = (arguments[0], integer(arguments[1])?, store.now());
+    let window = Window::read(store, key)?;
+    let options = Options::parse(&arguments[2..], now, &window)?;
+    let sum = window.sum(now.saturating_sub(options.length()));
+    // An event that comes too late belongs to no window.
+    if options.at + options.length() <= now {
+        out.integer(sum);
+        return Ok(());
+    }
+    let begin = options.at - options.at % options.width();
+    let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
+    let sum = sum.checked_add(by).ok_or(Failure::OVERFLOW)?;
+    store.refresh(key);
+    store.increment_field(key, begin.to_string().as_bytes(), Number::from(by));
+    // Another site can have removed the field meanwhile, so each bucket brings it again.
+    if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
+        store.write_field(key, LENGTH, options.seconds.to_string().as_bytes());
+    }
+    if is_new {
+        begin_bucket(store, key, &window, begin, &options);
+    }
+    out.integer(sum);
+    Ok(())
+}
+
+/// Removes the buckets that are over, and prolongs the key until the new one is.
+fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &Options) {
+    let (time, now) = (options.length() + options.width(), store.now());
+    for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
+        store.clear_field(key, begin.to_string().as_bytes());
+    }
+    let expiry = store.get(key).map_or(NEVER, Content::expiry);
+    if expiry == NEVER || expiry < begin + time {
+        store.set_expiry(key, begin + time);
+    }
+}
+
+/// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
+fn count(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (window, now) = (Window::read(store, arguments[0])?, store.now());
+    let options = Options::parse(&arguments[1..], now, &window)?;
+    out.integer(window.sum(now.saturating_sub(options.length())));
+    Ok(())
+}
+
+/// The content of a window.
+struct Window {
+    /// The beginnings and counts of all buckets.
+    buckets: Vec<(u64, i64)>,
+    /// The length.
+    seconds: i64,
+}
+
+impl Window {
+    /// Reads a hash. One with anything else is no window, and must not be changed like one.
+    fn read(store: &Store, key: &[u8]) -> Result<Self> {
+        let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
+        let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
+        for (name, value) in
+            store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
+        {
+            let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
+            match (begin, parse_integer(&value)) {
+                (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),
+                (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
+                _ => return Err(Failure::WRONG_TYPE),
+            }
+        }
+        Ok(window)
+    }
+
+    /// Returns the sum of the buckets that began after a time.
+    fn sum(&self, since: u64) -> i64 {
+        let counts = self.buckets.iter().filter(|(begin, _)| *begin > since).map(|(_, count)| count);
+        counts.fold(0, |sum, count| sum.saturating_add(*count))
+    }
+}

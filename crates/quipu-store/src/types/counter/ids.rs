@@ -1,0 +1,348 @@
+//! The ids of increments that count once.
+//!
+//! `QUIPU.INCRBY` makes an ordinary increment of a counter. Its id is remembered beside the counter, and a known id does not count again.
+//! Two sites can count the same id before they hear from each other. All sites then exclude the same increments from the sum:
+//!
+//! - Of several increments with one id, only the first by the names of their incarnations counts.
+//! - If a removal has taken one of them, none of the others counts: the event was in the counter when that was removed.
+//!
+//! Ids are remembered when the counter is removed or expires. They are forgotten once their time is over and every other site has
+//! seen them: nobody can then count them without knowing that. Forgetting does not change the sum, so each site does it by itself.
+
+mod merge;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use smallvec::SmallVec;
+
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::Table;
+use crate::collections::block::COPIED;
+use crate::number::Number;
+use crate::store::Store;
+use crate::types::change::FieldSum;
+use crate::types::string::mark;
+use crate::types::{ENTRY, Part};
+
+/// Maximum number of ids of a key that are examined at a time.
+const EXAMINED: u32 = 10_000;
+
+/// The beginning of the hash of an id. So an id takes little memory, however long it is.
+pub(crate) type Digest = [u8; 16];
+
+/// An increment with an id.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct IdChange {
+    pub(crate) id: Digest,
+    /// The sum of the author's increments.
+    pub(crate) total: Number,
+    pub(crate) by: i64,
+}
+
+/// A counted increment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Counted {
+    dot: Dot,
+    by: i64,
+}
+
+/// The increments with one id. Only concurrent ones are kept together.
+type IdIncrements = SmallVec<[Counted; 1]>;
+
+/// The known ids of a counter.
+#[derive(Clone)]
+pub(crate) struct Ids {
+    table: Table<IdIncrements>,
+    /// The cells of the ids with several increments.
+    several: BTreeSet<u32>,
+    /// The increments that do not count.
+    excluded: BTreeMap<Dot, i64>,
+    /// Their sum for each incarnation, so that a read need not add them up.
+    totals: BTreeMap<Incarnation, Number>,
+    /// The latest change of each incarnation that a removal has taken.
+    removed: Vec<Dot>,
+    /// The next cell to examine, and the time at which all were examined.
+    examined: (u32, u64),
+}
+
+/// Ids in a snapshot.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct IdsImage {
+    ids: Vec<IdImage>,
+    excluded: BTreeMap<Dot, i64>,
+    removed: Vec<Dot>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct IdImage {
+    id: Digest,
+    #[serde(deserialize_with = "increments")]
+    increments: IdIncrements,
+}
+
+/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
+fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IdIncrements, D::Error> {
+    Vec::deserialize(deserializer).map(SmallVec::from_vec)
+}
+
+impl Ids {
+    /// Returns the number that was counted with an id.
+    pub(crate) fn get(&self, id: &Digest) -> Option<i64> {
+        self.table.get(id)?.first().map(|increment| increment.by)
+    }
+
+    /// Returns the sum of the excluded increments that are part of the counter. `sum_of` returns the sum that contains an increment.
+    pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
+        self.totals.iter().fold(Number::ZERO, |all, (incarnation, total)| {
+            let increments =
+                self.excluded.range(Dot::new(*incarnation, 1)..=Dot::new(*incarnation, Dot::PENDING));
+            let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
+            let (first, last) =
+                (increments.clone().next().and_then(sum), increments.clone().next_back().and_then(sum));
+            if first.is_some() && first == last {
+                return all.plus(total);
+            }
+            increments
+                .filter(|increment| sum(*increment).is_some())
+                .fold(all, |all, (_, by)| all.plus(&(*by).into()))
+        })
+    }
+
+    /// Returns true if some increments do not count.
+    pub(crate) fn excludes(&self) -> bool {
+        !self.excluded.is_empty()
+    }
+
+    /// Returns true if ids should be examined again: a sixteenth of their `time` has passed.
+    pub(crate) const fn are_due(&self, now: u64, time: u64) -> bool {
+        self.examined.0 > 0 || now.abs_diff(self.examined.1) >= time / 16
+    }
+
+    /// Forgets the next ids for whose increments `is_over` is true. `sum_of` returns the sum that contains an increment.
+    pub(crate) fn forget(
+        &mut self,
+        now: u64,
+        is_over: &dyn Fn(Dot) -> bool,
+        sum_of: &dyn Fn(Dot) -> Option<(usize, u64)>,
+    ) {
+        let (from, end) = (self.examined.0, u32::try_from(self.end()).unwrap_or(u32::MAX));
+        let until = from.saturating_add(EXAMINED).min(end);
+        for cell in from..until {
+            if self
+                .table
+                .at(cell)
+                .is_some_and(|(_, increments)| increments.iter().all(|increment| is_over(increment.dot)))
+            {
+                self.table.remove(cell);
+                self.several.remove(&cell);
+            }
+        }
+        self.examined = if until < end { (until, self.examined.1) } else { (0, now) };
+        if until == end {
+            self.unite_excluded(is_over, sum_of);
+        }
+    }
+
+    /// Unites old excluded increments of one sum. Whoever removes one of them removes all. Drops those that are removed.
+    fn unite_excluded(
+        &mut self,
+        is_over: &dyn Fn(Dot) -> bool,
+        sum_of: &dyn Fn(Dot) -> Option<(usize, u64)>,
+    ) {
+        let mut last = None;
+        for (dot, by) in std::mem::take(&mut self.excluded) {
+            let (mut by, sum) = (by, sum_of(dot).filter(|_| is_over(dot)));
+            if is_over(dot) && sum.is_none() {
+                continue;
+            }
+            if let Some((before, place)) = last
+                && sum == Some(place)
+                && let Some(both) = self.excluded.get(&before).and_then(|known| by.checked_add(*known))
+            {
+                self.excluded.remove(&before);
+                by = both;
+            }
+            self.excluded.insert(dot, by);
+            last = sum.map(|place| (dot, place));
+        }
+        self.retain_excluded(|_, _| true);
+    }
+
+    /// Drops the excluded increments for which `keeps` is false, and adds up the others anew.
+    fn retain_excluded(&mut self, keeps: impl Fn(&Self, Dot) -> bool) {
+        self.totals.clear();
+        for (dot, by) in std::mem::take(&mut self.excluded) {
+            if keeps(self, dot) {
+                self.add_excluded(dot, by);
+            }
+        }
+    }
+
+    fn add_excluded(&mut self, dot: Dot, by: i64) {
+        let before = self.excluded.insert(dot, by).unwrap_or(0);
+        let total = self.totals.entry(dot.incarnation()).or_insert(Number::ZERO);
+        *total = total.plus(&by.into()).minus(&before.into());
+    }
+
+    fn is_removed(&self, dot: Dot) -> bool {
+        self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
+    }
+
+    /// Excludes the increments at a cell that do not count. `first` is the one that counts unless another one is removed.
+    fn exclude(&mut self, cell: u32, first: Option<Dot>) {
+        let Some((_, increments)) = self.table.at(cell) else { return };
+        let (removed, there): (IdIncrements, IdIncrements) =
+            increments.iter().copied().partition(|increment| self.is_removed(increment.dot));
+        let others = there
+            .iter()
+            .filter(|increment| !removed.is_empty() || first.is_some_and(|first| first != increment.dot));
+        others.for_each(|increment| self.add_excluded(increment.dot, increment.by));
+    }
+
+    /// Adds increments of an id.
+    fn add(&mut self, id: &[u8], increments: &[Counted]) -> u32 {
+        let cell = self.table.find_or_insert(id, IdIncrements::new);
+        if let Some(known) = self.table.at_mut(cell) {
+            let new: IdIncrements =
+                increments.iter().filter(|increment| !known.contains(increment)).copied().collect();
+            known.extend(new);
+            if known.len() > 1 {
+                self.several.insert(cell);
+            }
+        }
+        cell
+    }
+}
+
+impl Part for Ids {
+    type Change<'a> = IdChange;
+    type Image<'a> = IdsImage;
+
+    fn new(seed: u64) -> Self {
+        Self {
+            table: Table::new(seed),
+            several: BTreeSet::new(),
+            excluded: BTreeMap::new(),
+            totals: BTreeMap::new(),
+            removed: Vec::new(),
+            examined: (0, 0),
+        }
+    }
+
+    fn apply(&mut self, change: &IdChange, author: &Author<'_>, (incarnations, _): (&Incarnations, u64)) {
+        let increment = Counted { dot: author.dot, by: change.by };
+        if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
+            && !known.contains(&increment)
+        {
+            // The author had forgotten the increments that it had seen, because their time was over.
+            known.retain(|known| {
+                !author.has_seen(known.dot)
+                    || known.dot > increment.dot && known.dot.incarnation() == increment.dot.incarnation()
+            });
+        }
+        let cell = self.add(&change.id, &[increment]);
+        if self.several.contains(&cell) {
+            let increments = self.table.at(cell).into_iter().flat_map(|(_, increments)| increments);
+            let first = increments
+                .map(|increment| increment.dot)
+                .min_by_key(|dot| (incarnations.id(dot.incarnation()), dot.number()));
+            self.exclude(cell, first);
+        }
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        let seen = (0..)
+            .zip(author.seen)
+            .filter(|(incarnation, seen)| *incarnation != author.dot.incarnation() && **seen > 0);
+        let seen = seen.map(|(incarnation, seen)| Dot::new(incarnation, *seen));
+        seen.chain([author.dot]).for_each(|dot| mark(&mut self.removed, dot));
+        self.retain_excluded(|ids, dot| !ids.is_removed(dot));
+        for cell in self.several.iter().copied().collect::<Vec<_>>() {
+            self.exclude(cell, None);
+        }
+    }
+
+    /// No expiry hides ids.
+    fn has(&self, _: &dyn Fn(Dot) -> bool) -> bool {
+        false
+    }
+
+    fn split_off(&mut self, _: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        Self::new(seed)
+    }
+
+    fn join(&mut self, mut other: Self) {
+        if self.table.len() < other.table.len() {
+            std::mem::swap(self, &mut other);
+        }
+        other.table.iter().for_each(|(id, increments)| _ = self.add(id, increments));
+        other.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(dot, by));
+        other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
+    }
+
+    fn frees_lazily(&self) -> bool {
+        true
+    }
+
+    fn is_empty(&self) -> bool {
+        self.table.is_empty() && self.excluded.is_empty()
+    }
+
+    fn is_shown(&self) -> bool {
+        false
+    }
+
+    fn end(&self) -> usize {
+        self.table.end()
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        self.table.at(cell).map_or(0, |(_, increments)| COPIED * (1 + increments.len()))
+    }
+
+    fn copied(&self, cells: Range<u32>) -> IdsImage {
+        let ids = self.table.range(cells.clone());
+        let ids = ids.filter_map(|(_, id, increments)| {
+            Some(IdImage { id: id.try_into().ok()?, increments: increments.clone() })
+        });
+        let rest = Some(self).filter(|_| cells.start == 0);
+        IdsImage {
+            ids: ids.collect(),
+            excluded: rest.map(|all| all.excluded.clone()).unwrap_or_default(),
+            removed: rest.map(|all| all.removed.clone()).unwrap_or_default(),
+        }
+    }
+
+    fn restore(&mut self, snapshot: IdsImage, name: &impl Fn(Dot) -> Dot) {
+        for IdImage { id, mut increments } in snapshot.ids {
+            increments.iter_mut().for_each(|increment| increment.dot = name(increment.dot));
+            self.add(&id, &increments);
+        }
+        snapshot.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
+        snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
+    }
+
+    /// Ids stay with the name of their counter.
+    fn write_to(&self, _: &mut Store, _: &[u8]) {}
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "int"
+    }
+
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+        (ENTRY + size_of::<Digest>()) * self.table.len()
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
+        let increments = |increments: &IdIncrements| {
+            increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
+        };
+        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, increments(all))).collect();
+        let excluded: BTreeMap<_, _> = self.excluded.iter().map(|(dot, by)| (name(*dot), by)).collect();
+        format!("{ids:?} {excluded:?}")
+    }
+}

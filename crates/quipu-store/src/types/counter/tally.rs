@@ -1,0 +1,164 @@
+//! The increments that one incarnation has made on a counter, in little memory.
+
+use crate::causal::{Dot, Incarnation};
+
+/// The increments of one incarnation. None of them is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tally {
+    /// Number of the first increment.
+    pub(crate) first: u64,
+    /// The last increment.
+    pub(crate) last: Dot,
+    /// The sum of all increments.
+    pub(crate) total: i64,
+}
+
+/// The encoded form of a [`Tally`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
+/// 2^39, numbers beyond 2^40 and incarnations from [`LIVES`] on do not fit. The general form of a counter holds them.
+#[derive(Clone, Copy)]
+pub(crate) struct Packed {
+    /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of several incarnations has
+    /// the first bit set.
+    high: std::num::NonZeroU8,
+    low: u8,
+    total: [u8; 5],
+    first: [u8; 5],
+    last: [u8; 5],
+}
+
+/// The first incarnation without an encoded form.
+pub(crate) const INCARNATIONS: Incarnation = 0x7f00;
+
+/// The bit of an incarnation that marks the sum of several incarnations.
+const FOLDED: Incarnation = 1 << 15;
+
+/// The encoded [`Dot::PENDING`].
+const PENDING: u64 = (1 << 40) - 1;
+
+impl Packed {
+    /// Encodes a tally. Returns `None` if it does not fit.
+    #[inline]
+    pub(crate) fn new(tally: Tally) -> Option<Self> {
+        let [high, low] =
+            Some(tally.last.incarnation()).filter(|incarnation| *incarnation < INCARNATIONS)?.to_be_bytes();
+        let high = std::num::NonZeroU8::new(high + 1)?;
+        let (first, last) = (narrow(tally.first)?, narrow(tally.last.number())?);
+        Some(Self { high, low, total: narrow_total(tally.total)?, first, last })
+    }
+
+    /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their increments.
+    pub(crate) fn folded(last: Dot, total: i64) -> Option<Self> {
+        let mut sum = Self::new(Tally { first: last.number(), last, total })?;
+        sum.high |= 1 << 7;
+        Some(sum)
+    }
+
+    /// Returns true for the sum of several ended incarnations.
+    pub(crate) const fn is_folded(&self) -> bool {
+        self.incarnation() >= FOLDED
+    }
+
+    /// Returns the incarnation. That of a folded sum is no incarnation below [`LIVES`], because no further increment belongs to it.
+    #[inline]
+    pub(crate) const fn incarnation(&self) -> Incarnation {
+        Incarnation::from_be_bytes([self.high.get() - 1, self.low])
+    }
+
+    #[inline]
+    pub(crate) const fn total(&self) -> i64 {
+        (number(self.total) << 24).cast_signed() >> 24
+    }
+
+    #[inline]
+    pub(crate) fn last(&self) -> Dot {
+        Dot::new(self.incarnation() & !FOLDED, wide(self.last))
+    }
+
+    /// Returns true if the latest increments are not in a frame yet.
+    #[inline]
+    pub(crate) fn is_pending(&self) -> bool {
+        self.last == [u8::MAX; 5]
+    }
+
+    pub(crate) fn tally(&self) -> Tally {
+        Tally { first: wide(self.first), last: self.last(), total: self.total() }
+    }
+
+    /// Sets the sum and the number of the last increment. Returns `None` and changes nothing if they do not fit.
+    #[inline]
+    pub(crate) fn set(&mut self, number: u64, total: i64) -> Option<()> {
+        (self.last, self.total) = (narrow(number)?, narrow_total(total)?);
+        Some(())
+    }
+
+    /// Numbers the pending increments. Returns `None` and changes nothing if the number does not fit.
+    pub(crate) fn number_increments(&mut self, number: u64) -> Option<()> {
+        self.last = narrow(number)?;
+        if self.first == [u8::MAX; 5] {
+            self.first = self.last;
+        }
+        Some(())
+    }
+}
+
+#[inline]
+fn narrow(number: u64) -> Option<[u8; 5]> {
+    (number < PENDING || number == Dot::PENDING).then(|| low_bytes(number))
+}
+
+#[inline]
+const fn wide(bytes: [u8; 5]) -> u64 {
+    let number = number(bytes);
+    if number == PENDING { Dot::PENDING } else { number }
+}
+
+#[inline]
+fn narrow_total(total: i64) -> Option<[u8; 5]> {
+    (total << 24 >> 24 == total).then(|| low_bytes(total.cast_unsigned()))
+}
+
+#[inline]
+fn low_bytes(number: u64) -> [u8; 5] {
+    let mut bytes = [0; 5];
+    bytes.copy_from_slice(&number.to_le_bytes()[..5]);
+    bytes
+}
+
+#[inline]
+const fn number(bytes: [u8; 5]) -> u64 {
+    let mut all = [0; 8];
+    *all.first_chunk_mut().expect("eight bytes are enough") = bytes;
+    u64::from_le_bytes(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tallies_come_back_as_they_were_or_do_not_fit() {
+        for (incarnation, number, total) in [
+            (0, 1, 0),
+            (INCARNATIONS - 1, PENDING - 1, (1 << 39) - 1),
+            (255, 255, -(1 << 39)),
+            (256, Dot::PENDING, -1),
+        ] {
+            let tally = Tally { first: number, last: Dot::new(incarnation, number), total };
+            let packed = Packed::new(tally).unwrap();
+            assert_eq!(packed.tally(), tally);
+            assert_eq!((packed.incarnation(), packed.is_folded()), (incarnation, false));
+            assert_eq!(packed.is_pending(), number == Dot::PENDING);
+            let folded = Packed::folded(tally.last, total).unwrap();
+            assert_eq!((folded.last(), folded.total(), folded.is_folded()), (tally.last, total, true));
+            assert!(folded.incarnation() >= INCARNATIONS);
+        }
+        for (incarnation, number, total) in
+            [(INCARNATIONS, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)]
+        {
+            assert!(
+                Packed::new(Tally { first: number, last: Dot::new(incarnation, number), total }).is_none()
+            );
+        }
+        assert_eq!(size_of::<Packed>(), 17);
+    }
+}

@@ -1,0 +1,200 @@
+//! Hashes. Each field is a string or counter of its own, so concurrent changes of different fields do not conflict.
+
+use std::borrow::Cow;
+
+use super::Fields;
+use crate::number::Number;
+use crate::protocol::{
+    Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, integer, integer_of,
+};
+use crate::store::Store;
+use crate::types::counter::commands::{decimal, sum, whole_sum};
+use crate::types::string::Shown;
+
+impl Store {
+    pub(crate) fn fields(&self, key: &[u8]) -> Result<Option<&Fields>> {
+        self.part(key)
+    }
+
+    pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Shown<'_>>> {
+        let shown = self.fields(key)?.map(|fields| fields.shown(field, &self.incarnations));
+        Ok(shown.filter(|shown| *shown != Shown::Nothing))
+    }
+}
+
+pub(crate) fn hset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let new = write_all(store, arguments, "hset")?;
+    integer_of(new, out);
+    Ok(())
+}
+
+pub(crate) fn hmset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    write_all(store, arguments, "hmset")?;
+    out.status("OK");
+    Ok(())
+}
+
+/// Writes pairs of fields and values, and returns how many fields are new.
+fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result<usize> {
+    let (key, pairs) = (arguments[0], &arguments[1..]);
+    let (pairs, []) = pairs.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
+    store.fields(key)?;
+    store.refresh(key);
+    let mut new = 0;
+    for [field, value] in pairs {
+        new += usize::from(store.field(key, field)?.is_none());
+        store.write_field(key, field, value);
+    }
+    Ok(new)
+}
+
+pub(crate) fn hsetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let free = store.field(arguments[0], arguments[1])?.is_none();
+    if free {
+        store.refresh(arguments[0]);
+        store.write_field(arguments[0], arguments[1], arguments[2]);
+    }
+    out.integer(i64::from(free));
+    Ok(())
+}
+
+pub(crate) fn hdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.fields(arguments[0])?;
+    let mut removed = 0;
+    for field in &arguments[1..] {
+        // Removing the last field can reveal another type under the key, and then reading a field fails.
+        if store.field(arguments[0], field).unwrap_or_default().is_some() {
+            store.clear_field(arguments[0], field);
+            removed += 1;
+        }
+    }
+    integer_of(removed, out);
+    Ok(())
+}
+
+pub(crate) fn hget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let shown = store.field(arguments[0], arguments[1])?;
+    bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
+    Ok(())
+}
+
+pub(crate) fn hmget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.fields(arguments[0])?;
+    out.array(arguments.len() - 1);
+    for field in &arguments[1..] {
+        if out.is_full() {
+            break;
+        }
+        let shown = store.field(arguments[0], field)?;
+        bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
+    }
+    Ok(())
+}
+
+pub(crate) fn hexists(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.integer(i64::from(store.field(arguments[0], arguments[1])?.is_some()));
+    Ok(())
+}
+
+pub(crate) fn hstrlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let shown = store.field(arguments[0], arguments[1])?;
+    integer_of(shown.as_ref().and_then(Shown::to_bytes).map_or(0, |value| value.len()), out);
+    Ok(())
+}
+
+pub(crate) fn hlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.fields(arguments[0])?.map_or(0, Fields::len), out);
+    Ok(())
+}
+
+/// A field with its value.
+type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
+
+fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<Vec<Pair<'a>>> {
+    Ok(store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
+}
+
+pub(crate) fn hgetall(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let pairs = pairs(store, arguments[0])?;
+    out.map(pairs.len());
+    for (field, value) in pairs {
+        out.bulk(field);
+        out.bulk(&value);
+    }
+    Ok(())
+}
+
+pub(crate) fn hkeys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let fields = store.fields(arguments[0])?;
+    out.array(fields.map_or(0, Fields::len));
+    fields
+        .into_iter()
+        .flat_map(|fields| fields.pairs(&store.incarnations))
+        .for_each(|(field, _)| out.bulk(field));
+    Ok(())
+}
+
+pub(crate) fn hvals(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let pairs = pairs(store, arguments[0])?;
+    out.array(pairs.len());
+    for (_, value) in &pairs {
+        out.bulk(value);
+    }
+    Ok(())
+}
+
+pub(crate) fn hincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, field] = [arguments[0], arguments[1]];
+    let by = integer(arguments[2])?;
+    let shown = store.field(key, field)?;
+    let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
+    store.refresh(key);
+    store.increment_field(key, field, Number::from(by));
+    out.integer(sum);
+    Ok(())
+}
+
+pub(crate) fn hincrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, field] = [arguments[0], arguments[1]];
+    let by = decimal(arguments[2], Failure::new("ERR value is NaN or Infinity"))?;
+    let shown = store.field(key, field)?;
+    let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
+    store.refresh(key);
+    store.increment_field(key, field, by);
+    out.bulk(sum.to_string().as_bytes());
+    Ok(())
+}
+
+pub(crate) fn hscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Fields)?;
+    let fields = store.fields(arguments[0])?;
+    let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
+        None => (0, Vec::new()),
+        Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
+        Some((_, Some((table, alive)))) => {
+            let (next, found) = scan.page(table, alive, |_, _| true);
+            let found = found.into_iter().map(|(field, scalar)| (field, scalar.shown(&store.incarnations)));
+            (next, found.map(|(field, shown)| (field, shown.to_bytes().unwrap_or_default())).collect())
+        }
+    };
+    out.array(2);
+    out.bulk(next.to_string().as_bytes());
+    out.array(if scan.names_only { found.len() } else { 2 * found.len() });
+    for (field, value) in found {
+        out.bulk(field);
+        if !scan.names_only {
+            out.bulk(&value);
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn hrandfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let random = Random::parse(&arguments[1..], "withvalues")?;
+    let mut rng = store.rng.clone();
+    let fields = store.fields(arguments[0])?;
+    let entry = |index| fields?.nth(index, &store.incarnations);
+    random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
+    store.rng = rng;
+    Ok(())
+}

@@ -1,0 +1,217 @@
+//! Sketches, which estimate the number of distinct elements.
+//!
+//! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
+//! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
+
+pub(crate) mod commands;
+mod merge;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use quipu_crdt::{HyperLogLog, Lattice, wire};
+use quipu_rdb::write_sketch;
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::change::{Change, FieldSum};
+use super::{NoChange, Part};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::store::Store;
+
+/// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
+pub(crate) type Sketch = HyperLogLog<14>;
+
+/// Size of a share in a snapshot, in bytes.
+const SHARE: usize = 12_288;
+
+/// Bits of a hash after those that select the register.
+const BITS: u32 = 50;
+
+/// Returns a sketch with the ranks of a dump.
+pub(crate) fn sketch_of(ranks: &[u8]) -> Sketch {
+    let mut sketch = Sketch::default();
+    for (register, rank) in (0..).zip(ranks).filter(|(_, rank)| **rank > 0) {
+        // A hash that raises the register to this rank.
+        let first = BITS.checked_sub((*rank).into()).map_or(0, |bit| 1 << bit);
+        sketch.add_hash(register << BITS | first);
+    }
+    sketch
+}
+
+/// The shares of all incarnations that have added to a sketch.
+#[derive(Clone)]
+pub(crate) struct Shares(Vec<Share>);
+
+/// The registers that one incarnation has added.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Share {
+    /// Number of the first addition.
+    first: u64,
+    last: Dot,
+    /// The number up to which others have removed the share.
+    removed: u64,
+    registers: Sketch,
+}
+
+impl Share {
+    const fn is_alive(&self) -> bool {
+        self.last.number() > self.removed
+    }
+}
+
+impl Shares {
+    /// Adds registers to the share of the change's incarnation. If that has nothing after `mark`, a new share begins.
+    pub(crate) fn add(&mut self, dot: Dot, registers: &Sketch, mark: u64) {
+        let own = self.0.iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
+        match own.max_by_key(|share| share.last) {
+            Some(share) if share.last.number() > dot.number() => {}
+            Some(share) if share.last.number() >= mark => {
+                share.last = dot;
+                share.registers.join(registers);
+            }
+            _ => {
+                let (first, registers) = (dot.number(), registers.clone());
+                self.0.push(Share { first, last: dot, removed: 0, registers });
+            }
+        }
+    }
+
+    /// Returns the union of all shares that are not removed.
+    pub(crate) fn union(&self) -> Sketch {
+        let mut union = Sketch::default();
+        self.0.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));
+        union
+    }
+
+    /// Returns the union in the form of Redis.
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        write_sketch(&self.union().ranks().collect::<Vec<_>>())
+    }
+
+    /// Returns true if elements were added before format 5, with another hash.
+    pub(crate) fn has_earlier_hash(&self, incarnations: &Incarnations) -> bool {
+        // Changes have had times since then.
+        self.0.iter().any(|share| {
+            share.is_alive() && incarnations.time(Dot::new(share.last.incarnation(), share.first)) == 0
+        })
+    }
+
+    /// Returns true if the union has the register of `one`, a sketch of a single element.
+    pub(crate) fn has_register(&self, one: &Sketch) -> bool {
+        self.0.iter().any(|share| share.is_alive() && share.registers.includes(one))
+    }
+}
+
+impl Store {
+    /// Adds registers to the sketch under a key.
+    pub(crate) fn add_registers(&mut self, key: &[u8], registers: &Sketch) {
+        let registers = wire::encode(registers);
+        self.change(&Change::Sketch { key: Bytes::new(key), registers: Bytes::new(&registers) });
+    }
+}
+
+impl Part for Shares {
+    type Change<'a> = NoChange;
+    type Image<'a> = Cow<'a, [Share]>;
+
+    fn new(_: u64) -> Self {
+        Self(Vec::new())
+    }
+
+    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
+        match *change {}
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        self.0.retain(|share| share.last.incarnation() != author.dot.incarnation());
+        for share in &mut self.0 {
+            let until = author.seen_of(share.last.incarnation());
+            if until >= share.first {
+                share.removed = share.removed.max(until);
+            }
+        }
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.0.iter().any(|share| test(share.last))
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
+        Self(self.0.extract_if(.., |share| is_old(share.last)).collect())
+    }
+
+    fn join(&mut self, other: Self) {
+        for share in other.0 {
+            let is_same = |known: &&mut Share| {
+                (known.last.incarnation(), known.first) == (share.last.incarnation(), share.first)
+            };
+            match self.0.iter_mut().find(is_same) {
+                Some(known) if known.last < share.last => *known = share,
+                Some(_) => {}
+                None => self.0.push(share),
+            }
+        }
+    }
+
+    fn frees_lazily(&self) -> bool {
+        true
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn is_shown(&self) -> bool {
+        self.0.iter().any(Share::is_alive)
+    }
+
+    fn has_leftovers(&self, incarnation: Incarnation) -> bool {
+        self.0.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
+    }
+
+    fn drop_leftovers(&mut self, incarnation: Incarnation) {
+        self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
+    }
+
+    /// All shares are in cell 0.
+    fn end(&self) -> usize {
+        1
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        if cell == 0 { SHARE * self.0.len() } else { 0 }
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+        Cow::Borrowed(if cells.contains(&0) { &self.0 } else { &[] })
+    }
+
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        let renamed = |share: Share| Share { last: name(share.last), ..share };
+        self.0.extend(snapshot.into_owned().into_iter().map(renamed));
+    }
+
+    fn write_to(&self, store: &mut Store, key: &[u8]) {
+        store.add_registers(key, &self.union());
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "raw"
+    }
+
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+        wire::encode(&self.union()).len()
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let share = |share: &Share| {
+            let last = (incarnations.id(share.last.incarnation()), share.last.number());
+            (last, share.removed, share.registers.value())
+        };
+        let mut shares: Vec<_> = self.0.iter().map(share).collect();
+        shares.sort_unstable();
+        format!("{shares:?}")
+    }
+}

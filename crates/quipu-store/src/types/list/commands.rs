@@ -1,0 +1,384 @@
+//! Lists. Changes name the positions of elements, because indexes differ between sites.
+
+use std::ops::Range;
+
+use super::List;
+use super::position::Position;
+use crate::database::key_at;
+use crate::format::LISTS;
+use crate::protocol::{
+    Arguments, Failure, Output, Result, bulk_or_null, first_with_elements, integer, integer_of, is, positive,
+    seconds,
+};
+use crate::store::Store;
+
+impl Store {
+    pub(crate) fn elements(&self, key: &[u8]) -> Result<Option<&List>> {
+        self.part(key)
+    }
+
+    /// Fails if some site cannot read lists yet.
+    pub(crate) const fn needs_lists(&self) -> Result {
+        if self.format() < LISTS {
+            return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no lists"));
+        }
+        Ok(())
+    }
+
+    /// Adds elements at an end of a list that may be new, and replies with its length.
+    pub(crate) fn push(&mut self, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
+        self.needs_lists()?;
+        self.refresh(key);
+        self.push_elements(key, is_head, values);
+        Ok(())
+    }
+
+    /// Removes elements from an end of a list. Returns them in the order in which they were taken.
+    pub(crate) fn take(&mut self, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
+        let Some(list) = self.elements(key).ok().flatten() else { return Vec::new() };
+        let (len, count) = (list.len(), count.min(list.len()));
+        let range = if is_head { 0..count } else { len - count..len };
+        let mut taken: Vec<_> = list.range(range.clone()).map(<[u8]>::to_vec).collect();
+        if !is_head {
+            taken.reverse();
+        }
+        if count > 0 {
+            let removed = between(list, range).into_iter().collect();
+            self.cut(key, removed);
+        }
+        taken
+    }
+}
+
+/// Returns the first and last position in a range of indexes, unless it is empty.
+fn between(list: &List, range: Range<usize>) -> Option<(Position, Option<Position>)> {
+    let first = list.position(range.start).filter(|_| !range.is_empty())?;
+    Some((first, if range.len() > 1 { list.position(range.end - 1) } else { None }))
+}
+
+/// Returns the index that a number means: a negative one counts from the end.
+fn index_in(list: &List, index: i64) -> Option<usize> {
+    let len = i64::try_from(list.len()).unwrap_or(i64::MAX);
+    let index = if index < 0 { index + len } else { index };
+    usize::try_from(index).ok().filter(|_| index < len)
+}
+
+/// Returns the indexes from one number to another.
+fn range_in(list: &List, (from, until): (i64, i64)) -> Range<usize> {
+    let len = i64::try_from(list.len()).unwrap_or(i64::MAX);
+    let place = |index: i64| if index < 0 { index + len } else { index };
+    let (from, until) = (place(from).max(0), place(until).min(len - 1) + 1);
+    if from < until { index_of(from)..index_of(until) } else { 0..0 }
+}
+
+fn index_of(number: i64) -> usize {
+    usize::try_from(number).unwrap_or(0)
+}
+
+/// Parses the name of an end. Returns true for the head.
+pub(crate) fn is_head(arg: &[u8]) -> Result<bool> {
+    let is_head = is(arg, "left");
+    if is_head || is(arg, "right") { Ok(is_head) } else { Err(Failure::SYNTAX) }
+}
+
+/// `LPUSH`, `RPUSH` and their relatives that need an existing list.
+pub(crate) fn push(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    is_head: bool,
+    only_known: bool,
+    out: &mut dyn Output,
+) -> Result {
+    let key = arguments[0];
+    if store.elements(key)?.is_some() || !only_known {
+        let mut values = arguments[1..].to_vec();
+        if is_head {
+            values.reverse();
+        }
+        store.push(key, is_head, &values)?;
+    }
+    integer_of(store.elements(key)?.map_or(0, List::len), out);
+    Ok(())
+}
+
+/// `LPOP` and `RPOP`.
+pub(crate) fn pop(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    is_head: bool,
+    out: &mut dyn Output,
+) -> Result {
+    let (key, count) = match arguments {
+        [key] => (*key, None),
+        [key, count] => (*key, Some(index_of(positive(count)?))),
+        _ => return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" })),
+    };
+    let is_there = store.elements(key)?.is_some();
+    let taken = store.take(key, is_head, count.unwrap_or(1));
+    match count {
+        None => bulk_or_null(taken.first().map(Vec::as_slice), out),
+        Some(_) if !is_there => out.null_array(),
+        Some(_) => write_all(&taken, out),
+    }
+    Ok(())
+}
+
+fn write_all(values: &[Vec<u8>], out: &mut dyn Output) {
+    out.array(values.len());
+    for value in values {
+        out.bulk(value);
+    }
+}
+
+pub(crate) fn llen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.elements(arguments[0])?.map_or(0, List::len), out);
+    Ok(())
+}
+
+pub(crate) fn lrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (integer(arguments[1])?, integer(arguments[2])?);
+    let list = store.elements(arguments[0])?;
+    let range = list.map_or(0..0, |list| range_in(list, ends));
+    out.array(range.len());
+    list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
+    Ok(())
+}
+
+pub(crate) fn lindex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(list) = store.elements(arguments[0])? else {
+        out.null();
+        return Ok(());
+    };
+    let index = index_in(list, integer(arguments[1])?);
+    bulk_or_null(index.and_then(|index| list.range(index..index + 1).next()), out);
+    Ok(())
+}
+
+pub(crate) fn lset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, value) = (arguments[0], arguments[2]);
+    let list = store.elements(key)?.ok_or(Failure::NO_SUCH_KEY)?;
+    let index = index_in(list, integer(arguments[1])?);
+    let position = index.and_then(|index| list.position(index));
+    let position = position.ok_or(Failure::new("ERR index out of range"))?;
+    store.put_elements(key, vec![(position, value)]);
+    out.status("OK");
+    Ok(())
+}
+
+/// `LINSERT key BEFORE|AFTER pivot element`.
+pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, side, pivot, value] = *arguments else { return Err(Failure::SYNTAX) };
+    let is_after = is(side, "after");
+    if !is_after && !is(side, "before") {
+        return Err(Failure::SYNTAX);
+    }
+    let Some(list) = store.elements(key)? else {
+        out.integer(0);
+        return Ok(());
+    };
+    let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
+        out.integer(-1);
+        return Ok(());
+    };
+    let index = found + usize::from(is_after);
+    let neighbours = index.checked_sub(1).map(|left| (list.position(left), list.position(index)));
+    match neighbours {
+        Some((Some(left), Some(right))) => store.insert_between(key, &left, &right, value),
+        _ => store.push_elements(key, !is_after, &[value]),
+    }
+    llen(store, arguments, out)
+}
+
+/// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
+pub(crate) fn lrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, count, value) = (arguments[0], integer(arguments[1])?, arguments[2]);
+    let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
+    let mut found: Vec<_> = store.elements(key)?.map_or_else(Vec::new, |list| {
+        let found = list.search(value, count < 0, usize::MAX).take(max);
+        found.map(|(index, element)| (index, element.position())).collect()
+    });
+    integer_of(found.len(), out);
+    if !found.is_empty() {
+        if count < 0 {
+            // The search ran from the tail.
+            found.reverse();
+        }
+        store.cut(key, joined(found));
+    }
+    Ok(())
+}
+
+/// Returns the ranges of these elements. Neighbours are in one range.
+fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)> {
+    let mut ranges: Vec<(Position, Option<Position>)> = Vec::new();
+    let mut next = 0;
+    for (index, position) in elements {
+        match ranges.last_mut() {
+            Some((_, last)) if index == next => *last = Some(position),
+            _ => ranges.push((position, None)),
+        }
+        next = index + 1;
+    }
+    ranges
+}
+
+/// Returns the limit that a number means: 0 stands for none.
+const fn unlimited(number: usize) -> usize {
+    if number == 0 { usize::MAX } else { number }
+}
+
+pub(crate) fn ltrim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (integer(arguments[1])?, integer(arguments[2])?);
+    if let Some(list) = store.elements(arguments[0])? {
+        let kept = range_in(list, ends);
+        let removed = [0..kept.start, kept.end..list.len()].into_iter();
+        let removed = removed.filter_map(|range| between(list, range)).collect();
+        store.cut(arguments[0], removed);
+    }
+    out.status("OK");
+    Ok(())
+}
+
+/// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
+pub(crate) fn lmove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    shift(store, arguments, (is_head(arguments[2])?, is_head(arguments[3])?), out)
+}
+
+pub(crate) fn rpoplpush(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    shift(store, arguments, (false, true), out)
+}
+
+/// Moves an element from an end of a list to an end of another one.
+pub(crate) fn shift(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    (from_head, to_head): (bool, bool),
+    out: &mut dyn Output,
+) -> Result {
+    let (from, to) = (arguments[0], arguments[1]);
+    if store.elements(from)?.is_none() {
+        out.null();
+        return Ok(());
+    }
+    store.elements(to)?;
+    store.needs_lists()?;
+    // A list whose only element goes round is empty for a moment, and must keep its expiry.
+    store.refresh(to);
+    let taken = store.take(from, from_head, 1);
+    for value in &taken {
+        store.push_elements(to, to_head, &[value]);
+    }
+    bulk_or_null(taken.first().map(Vec::as_slice), out);
+    Ok(())
+}
+
+/// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
+pub(crate) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let more_than_0 = |text: &[u8]| integer(text).ok().filter(|count| *count > 0).map(index_of);
+    let count = more_than_0(arguments[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
+    let (keys, options) = arguments[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
+    let (end, rest) = options.split_first().ok_or(Failure::SYNTAX)?;
+    let is_head = is_head(end)?;
+    let count = match rest {
+        [] => 1,
+        [arg, count] if is(arg, "count") => {
+            more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?
+        }
+        _ => return Err(Failure::SYNTAX),
+    };
+    for key in keys {
+        if store.elements(key)?.is_some() {
+            out.array(2);
+            out.bulk(key_at(key));
+            write_all(&store.take(key, is_head, count), out);
+            return Ok(());
+        }
+    }
+    out.null_array();
+    Ok(())
+}
+
+/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
+pub(crate) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (mut rank, mut count, mut max) = (1, None, 0);
+    let mut options = &arguments[2..];
+    while let [option, number, rest @ ..] = options {
+        match () {
+            () if is(option, "rank") => {
+                rank = integer(number)?;
+                if rank == 0 {
+                    return Err(Failure::new(
+                        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
+                         or use negative to start from the end of the list",
+                    ));
+                }
+            }
+            () if is(option, "count") => {
+                let number = positive(number).map_err(|_| Failure::new("ERR COUNT can't be negative"))?;
+                count = Some(index_of(number));
+            }
+            () if is(option, "maxlen") => {
+                max = index_of(positive(number).map_err(|_| Failure::new("ERR MAXLEN can't be negative"))?);
+            }
+            () => return Err(Failure::SYNTAX),
+        }
+        options = rest;
+    }
+    if !options.is_empty() {
+        return Err(Failure::SYNTAX);
+    }
+    let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
+    let found: Vec<usize> = store.elements(arguments[0])?.map_or_else(Vec::new, |list| {
+        let found = list.search(arguments[1], rank < 0, unlimited(max)).map(|(index, _)| index);
+        found.skip(skipped).take(count.map_or(1, unlimited)).collect()
+    });
+    match (count, found.first()) {
+        (None, None) => out.null(),
+        (None, Some(index)) => integer_of(*index, out),
+        (Some(_), _) => {
+            out.array(found.len());
+            for index in found {
+                integer_of(index, out);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// `BLPOP key ... timeout` and `BRPOP`.
+pub(crate) fn blocking_pop(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    is_head: bool,
+    out: &mut dyn Output,
+) -> Result {
+    first_with_elements(arguments, out, |key, out| {
+        store.elements(key)?;
+        let taken = store.take(key, is_head, 1).pop();
+        if let Some(value) = &taken {
+            out.array(2);
+            out.bulk(key_at(key));
+            out.bulk(value);
+        }
+        Ok(taken.is_some())
+    })
+}
+
+/// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
+pub(crate) fn blmove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (is_head(arguments[2])?, is_head(arguments[3])?);
+    seconds(arguments[4])?;
+    shift(store, arguments, ends, out)
+}
+
+/// `BRPOPLPUSH source destination timeout`.
+pub(crate) fn brpoplpush(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(arguments[2])?;
+    shift(store, arguments, (false, true), out)
+}
+
+/// `BLMPOP timeout numkeys key ... LEFT|RIGHT [COUNT count]`.
+pub(crate) fn blmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(arguments[0])?;
+    lmpop(store, &arguments[1..], out)
+}

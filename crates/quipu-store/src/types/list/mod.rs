@@ -1,0 +1,229 @@
+//! The elements of a list, by [position](super::list::position). A change names positions, never an index.
+//!
+//! The removal of many elements is a small change, because it cuts everything between two positions.
+
+pub(crate) mod commands;
+pub(crate) mod position;
+mod writes;
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::change::FieldSum;
+use super::{ENTRY, Part, extrapolate};
+use crate::causal::{Author, Dot, Incarnations};
+use crate::collections::Sequence;
+use crate::collections::block::ENTRIES;
+use crate::collections::chunk::{Element, Write};
+use crate::collections::lazy_free::LARGE;
+use crate::store::Store;
+use position::{Position, Step, mark_of};
+
+/// Elements that are added together. They take memory for a moment.
+const BATCH: usize = 1024;
+
+/// The elements of a list.
+pub(crate) type List = Sequence<Step>;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ListChange<'a> {
+    /// Adds elements at an end, in the order of the list. They share a [step](Step) with this time.
+    Push {
+        is_head: bool,
+        time: i64,
+        #[serde(borrow)]
+        values: Vec<&'a Bytes>,
+    },
+    /// Writes values in place of what the author had seen at these positions.
+    Put {
+        /// The author's wall clock in milliseconds.
+        time: u64,
+        #[serde(borrow)]
+        values: Vec<(Position, &'a Bytes)>,
+    },
+    /// Removes what the author had seen from one position to another, or at one.
+    Cut(Vec<(Position, Option<Position>)>),
+}
+
+/// Reading.
+impl List {
+    /// Returns the elements with a value among the first `max`, each with its index. With `is_back`, begins with the last one.
+    pub(crate) fn search<'a>(
+        &'a self,
+        value: &'a [u8],
+        is_back: bool,
+        max: usize,
+    ) -> impl Iterator<Item = (usize, Element<'a, Step>)> {
+        let chunks = 0..self.chunks();
+        let (forwards, backwards) = if is_back { (0..0, chunks) } else { (chunks, 0..0) };
+        let elements = self.elements_in(forwards).chain(self.elements_back_in(backwards));
+        let elements = elements.take(max).enumerate();
+        let len = if is_back { self.len() } else { 0 };
+        let index = move |number| if is_back { len - 1 - number } else { number };
+        elements
+            .filter(move |(_, element)| element.has_value(value))
+            .map(move |(number, element)| (index(number), element))
+    }
+
+    /// Returns the values in a range of indexes.
+    pub(crate) fn range(&self, range: Range<usize>) -> impl Iterator<Item = &[u8]> {
+        self.elements(range.start).take(range.len()).map(Element::value)
+    }
+
+    /// Returns the position of the element at an index.
+    pub(crate) fn position(&self, index: usize) -> Option<Position> {
+        self.elements(index).next().map(|element| element.position())
+    }
+
+    /// Returns the first step of the first or last position.
+    pub(crate) fn end_step(&self, is_head: bool) -> Option<Step> {
+        let end = if is_head { self.position(0) } else { self.last() };
+        end.map(|position| position.first)
+    }
+}
+
+impl Part for List {
+    type Change<'a> = ListChange<'a>;
+    /// Chunks.
+    type Image<'a> = Vec<&'a Bytes>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn apply(
+        &mut self,
+        change: &ListChange<'_>,
+        author: &Author<'_>,
+        (incarnations, _): (&Incarnations, u64),
+    ) {
+        let has_seen = |dot| author.has_seen(dot);
+        match change {
+            ListChange::Push { is_head, time, values } => {
+                let (incarnation, number) = (author.dot.incarnation(), author.dot.number().cast_signed());
+                let number = if *is_head { -number } else { number };
+                let step =
+                    Step { time: *time, author: mark_of(incarnations.id(incarnation)), number, index: 0 };
+                let mut elements = (0..).zip(values).map(|(index, value)| Element::Plain {
+                    incarnation,
+                    spot: Step { index, ..step },
+                    value,
+                });
+                for _ in 0..values.len().div_ceil(BATCH) {
+                    self.add(&elements.by_ref().take(BATCH).collect::<Vec<_>>());
+                }
+            }
+            ListChange::Put { time, values } => {
+                for (at, value) in values {
+                    // A time of 0 stands for a push.
+                    let write = Write { time: (*time).max(1), value, dot: author.dot };
+                    self.put(at, write, has_seen);
+                }
+            }
+            ListChange::Cut(ranges) => {
+                for (from, until) in ranges {
+                    let range = (from, until.as_ref().unwrap_or(from));
+                    self.retain(Some(range), &mut |_, write| !has_seen(write.dot));
+                }
+            }
+        }
+    }
+
+    fn apply_beside(
+        &mut self,
+        (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
+        change: &ListChange<'_>,
+        author: &Author<'_>,
+        around: (&Incarnations, u64),
+        _: u64,
+    ) {
+        let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
+        here.apply(change, author, around);
+        match change {
+            ListChange::Push { .. } => {}
+            ListChange::Put { values, .. } => {
+                for (at, _) in values {
+                    other.retain(Some((at, at)), &mut |_, write| !author.has_seen(write.dot));
+                }
+            }
+            ListChange::Cut(_) => other.apply(change, author, around),
+        }
+    }
+
+    fn adds(change: &ListChange<'_>) -> bool {
+        !matches!(change, ListChange::Cut(_))
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        self.keep(&|dot| !author.has_seen(dot));
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.has(test)
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
+        self.take_out(is_old)
+    }
+
+    fn join(&mut self, other: Self) {
+        self.add_all(&other);
+    }
+
+    fn gather(&mut self) {
+        self.gather();
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES
+    }
+
+    fn is_empty(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn end(&self) -> usize {
+        self.end()
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        self.size_at(cell)
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+        self.copied(cells)
+    }
+
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        self.restore(snapshot, name);
+    }
+
+    fn write_to(&self, store: &mut Store, key: &[u8]) {
+        store.push_elements(key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "quicklist"
+    }
+
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+        extrapolate(self.len(), self.range(0..samples).map(|value| ENTRY + value.len()))
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let write = |write: Write<'_>| {
+            (incarnations.id(write.dot.incarnation()), write.dot.number(), write.value.to_vec())
+        };
+        let elements = self.elements(0).map(|element| {
+            let mut writes: Vec<_> = element.writes().map(write).collect();
+            writes.sort_unstable();
+            (element.position(), writes)
+        });
+        let elements: Vec<_> = elements.collect();
+        assert!(elements.is_sorted_by(|one, next| one.0 < next.0) && elements.len() == self.len());
+        format!("{elements:?}")
+    }
+}

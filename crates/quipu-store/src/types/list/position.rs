@@ -1,0 +1,221 @@
+//! Positions of the elements in a list.
+//!
+//! A position never changes and is never used twice, so sites can name an element by it. An index differs between sites.
+
+use std::cmp::Ordering;
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Serialize};
+
+use crate::causal::Incarnation;
+use crate::collections::chunk::{Spot, Write};
+use crate::varint::{folded, read, unfolded, write};
+
+/// The position is that of the previous element with the next index.
+const SAME: u8 = 0;
+/// The author's next change, at the same time.
+const NEXT: u8 = 1;
+/// The author's next change. Its time follows.
+const LATER: u8 = 2;
+/// Another change of the author. Its time and number follow.
+const OTHER: u8 = 3;
+/// The whole position follows.
+const WHOLE: u8 = 4;
+
+/// Distance between the times of steps that have much room between them.
+const ROOM: i64 = 1 << 32;
+
+/// One step of a position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Step {
+    /// The author's clock in milliseconds, or a later time if the end of the list has one. Negative at the head.
+    pub(crate) time: i64,
+    /// The [mark](mark_of) of the author.
+    pub(crate) author: u32,
+    /// The number of the change. Negative at the head.
+    pub(crate) number: i64,
+    /// The index among the elements of the change.
+    pub(crate) index: u32,
+}
+
+/// A path of steps. Nearly all have one. A path comes before its extensions.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) first: Step,
+    pub(crate) more: Vec<Step>,
+}
+
+/// Returns a number that distinguishes the authors of steps with the same time and number. It is the same at every site.
+pub(crate) fn mark_of(author: ReplicaId) -> u32 {
+    let bytes = author.node.as_str().bytes().chain(author.incarnation.to_le_bytes());
+    // FNV-1a
+    let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    });
+    (hash >> 32) as u32
+}
+
+impl Step {
+    /// Returns the step of a push at an end of a list: by the clock, or a little beyond the present end.
+    pub(crate) fn beyond(end: Option<Self>, is_head: bool, now: i64, author: u32, number: i64) -> Self {
+        let outwards = if is_head { -1 } else { 1 };
+        let new = |time| Self { time, author, number: outwards * number, index: 0 };
+        let Some(end) = end else { return new(outwards * now) };
+        let is_beyond = |step: &Self| if is_head { *step < end } else { *step > end };
+        let next = new(end.time.saturating_add(outwards));
+        [outwards * now, end.time].map(new).into_iter().find(is_beyond).unwrap_or(next)
+    }
+}
+
+impl Spot for Step {
+    type Position = Position;
+    type Last = Option<(Incarnation, Self)>;
+
+    fn of(position: &Position, write: &Write<'_>) -> Option<Self> {
+        (write.time == 0 && position.more.is_empty()).then_some(position.first)
+    }
+
+    fn compare(&self, position: &Position) -> Ordering {
+        self.cmp(&position.first).then(if position.more.is_empty() {
+            Ordering::Equal
+        } else {
+            Ordering::Less
+        })
+    }
+
+    fn change(&self) -> (u64, u64) {
+        (self.number.unsigned_abs(), 0)
+    }
+
+    fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
+        let previous = last.replace((incarnation, self)).filter(|last| follows(*last, (incarnation, self)));
+        let Some((_, last)) = previous else {
+            let numbers = [incarnation.into(), self.author.into(), folded(self.time), folded(self.number)];
+            numbers.into_iter().chain([self.index.into()]).for_each(|number| write(bytes, number));
+            return WHOLE;
+        };
+        if self.index > 0 {
+            return SAME;
+        }
+        let is_next = self.number == last.number.wrapping_add(1);
+        if is_next && self.time == last.time {
+            return NEXT;
+        }
+        write(bytes, self.time.wrapping_sub(last.time).cast_unsigned());
+        if is_next {
+            return LATER;
+        }
+        write(bytes, folded(self.number.wrapping_sub(last.number)));
+        OTHER
+    }
+
+    fn unpack(form: u8, previous: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+        let mut next = || read(rest);
+        let (incarnation, step) = if form == WHOLE {
+            let incarnation = Incarnation::try_from(next()?).ok()?;
+            let (author, time) = (u32::try_from(next()?).ok()?, unfolded(next()?));
+            let (number, index) = (unfolded(next()?), u32::try_from(next()?).ok()?);
+            (incarnation, Self { time, author, number, index })
+        } else {
+            let (incarnation, last) = (*previous)?;
+            let mut time = || Some(last.time.wrapping_add(next()?.cast_signed()));
+            let number = last.number.wrapping_add(1);
+            let step = match form {
+                SAME => Self { index: last.index.wrapping_add(1), ..last },
+                NEXT => Self { number, index: 0, ..last },
+                LATER => Self { time: time()?, number, index: 0, ..last },
+                OTHER => {
+                    let time = time()?;
+                    Self { time, number: last.number.wrapping_add(unfolded(next()?)), index: 0, ..last }
+                }
+                _ => return None,
+            };
+            (incarnation, step)
+        };
+        *previous = Some((incarnation, step));
+        Some((incarnation, step))
+    }
+}
+
+/// Returns true if a position can be encoded as a difference to the previous one.
+fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (Incarnation, Step)) -> bool {
+    let is_next = Step { index: last.index.wrapping_add(1), ..last } == new;
+    (incarnation, last.author) == (new_incarnation, new.author) && (is_next || new.index == 0)
+}
+
+impl Position {
+    /// Returns a position between two neighbours: beside the left one if there is room, and otherwise as its extension.
+    pub(crate) fn between(left: &Self, right: &Self, author: u32, number: i64) -> Self {
+        let (mut path, other) = (left.path(), right.path());
+        let last = path.len() - 1;
+        let beginning = other.get(..last).filter(|beginning| *beginning == &path[..last]);
+        // Without a common beginning, everything that begins like the left one comes before the right one.
+        let room = match beginning.and_then(|_| other.get(last)) {
+            Some(next) => next.time.saturating_sub(path[last].time) / 2,
+            None => ROOM,
+        };
+        if room > 0 {
+            let time = path[last].time.saturating_add(room);
+            path[last] = Step { time, author, number, index: 0 };
+        } else {
+            let next = other.get(path.len()).filter(|_| other.starts_with(&path));
+            let time = next.map_or(0, |next| next.time.saturating_sub(ROOM));
+            path.push(Step { time, author, number, index: 0 });
+        }
+        Self { first: path[0], more: path.split_off(1) }
+    }
+
+    fn path(&self) -> Vec<Step> {
+        [&[self.first], &self.more[..]].concat()
+    }
+}
+
+impl From<Step> for Position {
+    fn from(first: Step) -> Self {
+        Self { first, more: Vec::new() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_push_goes_beyond_the_end_whatever_the_clock_says() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let (mut first, mut last): (Option<Step>, Option<Step>) = (None, None);
+        for number in 1..10_000 {
+            let (now, author) = (rng.i64(0..50), rng.u32(0..3));
+            let is_head = rng.bool();
+            let end = if is_head { &mut first } else { &mut last };
+            let step = Step::beyond(*end, is_head, now, author, number);
+            assert!(end.is_none_or(|end| if is_head { step < end } else { step > end }));
+            *end = Some(step);
+        }
+        assert!(first < last);
+    }
+
+    #[test]
+    fn there_is_a_place_between_any_two_neighbours() {
+        for seed in 0..20 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let step = |time, number| Position::from(Step { time, author: 1, number, index: 0 });
+            let mut all = vec![step(5, 1), step(5, 2), step(7, 3)];
+            let mut at = 1;
+            for number in 4..2_000 {
+                at = match seed {
+                    // Always at one place, or between the last two.
+                    0 => 1,
+                    1 => 2,
+                    2 => (at + usize::from(number % 2 == 0)).min(all.len() - 1),
+                    _ => rng.usize(1..all.len()),
+                };
+                let new = Position::between(&all[at - 1], &all[at], rng.u32(0..3), number);
+                assert!(all[at - 1] < new && new < all[at], "{all:?} {new:?}");
+                all.insert(at, new);
+            }
+            let longest = all.iter().map(|position| position.more.len()).max();
+            assert!(longest < Some(100), "{longest:?}");
+        }
+    }
+}

@@ -1,0 +1,433 @@
+//! The members of a set. A removal affects only the additions that its author had seen, so a concurrent addition wins.
+
+pub(crate) mod commands;
+mod writes;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::change::FieldSum;
+use super::{ENTRY, NoChange, Part, extrapolate};
+use crate::causal::{Author, Dot, Incarnations};
+use crate::collections::block::{COPIED, ENTRIES, Origin, Packed};
+use crate::collections::{Block, Either, Table};
+use crate::store::Store;
+
+/// Maximum number of members of a set that Redis stores as a list of integers.
+const SMALL: usize = 512;
+
+/// A dot without alignment, so that a member takes 29 bytes and its part of the index.
+type First = [u8; size_of::<Dot>()];
+
+/// The members of a set, each with the additions that keep it in the set.
+#[derive(Clone)]
+pub(crate) enum Members {
+    Few(Block<Additions>),
+    Many(Box<Many>),
+}
+
+/// The additions of a member. Only concurrent ones are kept together.
+type Additions = SmallVec<[Dot; 1]>;
+
+/// The members of a set that is too large for a block.
+#[derive(Clone)]
+pub(crate) struct Many {
+    /// The first addition of each member.
+    table: Table<First>,
+    /// Further, concurrent additions, by the cell of the member.
+    more: BTreeSet<(u32, Dot)>,
+}
+
+/// A member in a snapshot, with its additions.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Member<'a> {
+    #[serde(borrow)]
+    name: &'a Bytes,
+    #[serde(deserialize_with = "additions")]
+    additions: Additions,
+}
+
+/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
+fn additions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Additions, D::Error> {
+    Vec::deserialize(deserializer).map(SmallVec::from_vec)
+}
+
+/// The additions of a member in a [block](crate::types::Block). Form 0 is one addition of the origin's incarnation, and form 1 a list.
+impl Packed for Additions {
+    fn origin(&self) -> Origin {
+        Origin { dot: self.first().copied().unwrap_or(Dot::MIN), time: 0 }
+    }
+
+    fn is_vacant(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
+        match self[..] {
+            [dot] if dot.incarnation() == origin.dot.incarnation() => {
+                origin.pack_number(dot, bytes);
+                Some(0)
+            }
+            _ => {
+                self.iter().for_each(|dot| origin.pack(*dot, bytes));
+                Some(1)
+            }
+        }
+    }
+
+    fn unpack(form: u8, mut bytes: &[u8], origin: &Origin) -> Self {
+        if form == 0 {
+            return Self::from_buf([origin.take_number(&mut bytes)]);
+        }
+        let mut additions = Self::new();
+        while !bytes.is_empty() {
+            additions.push(origin.take(&mut bytes));
+        }
+        additions
+    }
+}
+
+impl Default for Members {
+    fn default() -> Self {
+        Self::Few(Block::default())
+    }
+}
+
+impl Members {
+    /// Adds members. The new addition of each replaces those that the author had seen.
+    pub(crate) fn add(&mut self, author: &Author<'_>, members: &[&Bytes], seed: u64) {
+        if members.len() > ENTRIES {
+            self.many_mut(seed);
+        }
+        for member in members {
+            let added = match self {
+                Self::Many(many) => {
+                    many.add(author, member);
+                    continue;
+                }
+                Self::Few(block) => block.change(member, |additions| {
+                    additions.retain(|dot| !author.has_seen(*dot));
+                    additions.push(author.dot);
+                }),
+            };
+            if added.is_err() {
+                self.many_mut(seed).add(author, member);
+            }
+        }
+    }
+
+    /// Removes the additions of members that the author had seen.
+    pub(crate) fn remove(&mut self, author: &Author<'_>, members: &[&Bytes]) {
+        for member in members {
+            match self {
+                Self::Many(many) => many.remove(author, member),
+                Self::Few(block) => {
+                    if let Ok(entry) = block.find(member) {
+                        let mut additions = block.value(&entry);
+                        additions.retain(|dot| !author.has_seen(*dot));
+                        block.put(entry.place, member, &additions);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the table of the members. If there is none yet, it is made.
+    fn many_mut(&mut self, seed: u64) -> &mut Many {
+        if let Self::Few(block) = self {
+            let mut many = Many { table: Table::new(seed), more: BTreeSet::new() };
+            for (member, additions) in block.iter() {
+                additions.iter().for_each(|dot| many.insert(member, *dot));
+            }
+            *self = Self::Many(Box::new(many));
+        }
+        match self {
+            Self::Many(many) => many,
+            Self::Few(_) => unreachable!("the table was just made"),
+        }
+    }
+
+    /// Returns the table of the members, unless they are in a block.
+    pub(crate) fn table(&self) -> Option<&Table<First>> {
+        match self {
+            Self::Few(_) => None,
+            Self::Many(many) => Some(&many.table),
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Few(block) => block.entries().count(),
+            Self::Many(many) => many.table.len(),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn contains(&self, member: &[u8]) -> bool {
+        match self {
+            Self::Few(block) => block.find(member).is_ok(),
+            Self::Many(many) => many.table.find(member).is_some(),
+        }
+    }
+
+    /// All members.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
+        match self {
+            Self::Few(block) => Either::Few(block.entries().map(|entry| entry.name)),
+            Self::Many(many) => Either::Many(many.table.iter().map(|(name, _)| name)),
+        }
+    }
+
+    /// Returns one of them by its index.
+    pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
+        match self {
+            Self::Few(block) => block.parts().nth(index).map(|(name, ..)| name),
+            Self::Many(many) => many.table.at(many.table.cells().nth(index)?).map(|(name, _)| name),
+        }
+    }
+
+    /// All members with their additions.
+    fn iter(&self) -> impl Iterator<Item = (&[u8], Additions)> {
+        match self {
+            Self::Few(block) => Either::Few(block.iter()),
+            Self::Many(many) => Either::Many(many.range(0..u32::MAX)),
+        }
+    }
+
+    /// Returns the additions of one member.
+    pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
+        match self {
+            Self::Few(block) => {
+                block.find(member).map_or_else(|_| Additions::new(), |entry| block.value(&entry))
+            }
+            Self::Many(many) => {
+                many.table.find(member).map_or_else(Additions::new, |cell| many.additions_at(cell))
+            }
+        }
+    }
+}
+
+impl Many {
+    fn add(&mut self, author: &Author<'_>, member: &[u8]) {
+        let cell = self.table.find_or_insert(member, || author.dot.to_bytes());
+        self.forget_more(author, cell);
+        let Some(first) = self.table.at_mut(cell) else { return };
+        let known = Dot::from_bytes(*first);
+        if known == author.dot {
+            return;
+        }
+        if author.has_seen(known) {
+            *first = author.dot.to_bytes();
+        } else {
+            self.more.insert((cell, author.dot));
+        }
+    }
+
+    fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
+        if let Some(cell) = self.table.find(member) {
+            self.remove_at(author, cell);
+        }
+    }
+
+    fn remove_at(&mut self, author: &Author<'_>, cell: u32) {
+        self.forget_more(author, cell);
+        let next = self.more_of(cell).next();
+        let Some(first) = self.table.at_mut(cell) else { return };
+        if !author.has_seen(Dot::from_bytes(*first)) {
+            return;
+        }
+        if let Some(next) = next {
+            *first = next.to_bytes();
+            self.more.remove(&(cell, next));
+        } else {
+            self.table.remove(cell);
+        }
+    }
+
+    fn forget_more(&mut self, author: &Author<'_>, cell: u32) {
+        let seen: SmallVec<[Dot; 1]> = self.more_of(cell).filter(|dot| author.has_seen(*dot)).collect();
+        for dot in seen {
+            self.more.remove(&(cell, dot));
+        }
+    }
+
+    /// Returns the further additions of the member at a cell.
+    fn more_of(&self, cell: u32) -> impl Iterator<Item = Dot> {
+        self.more.range((cell, Dot::MIN)..=(cell, Dot::MAX)).map(|(_, dot)| *dot)
+    }
+
+    /// Adds an addition that is not known yet.
+    fn insert(&mut self, member: &[u8], dot: Dot) {
+        let cell = self.table.find_or_insert(member, || dot.to_bytes());
+        if self.table.at(cell).is_some_and(|(_, first)| *first != dot.to_bytes()) {
+            self.more.insert((cell, dot));
+        }
+    }
+
+    fn additions_at(&self, cell: u32) -> Additions {
+        let first = self.table.at(cell).map(|(_, dot)| Dot::from_bytes(*dot));
+        first.into_iter().chain(self.more_of(cell)).collect()
+    }
+
+    fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Additions)> {
+        self.table.range(cells).map(|(cell, name, _)| (name, self.additions_at(cell)))
+    }
+
+    /// Maximum often the author had seen all additions, which takes little time.
+    fn clear(&mut self, author: &Author<'_>) {
+        let has_seen = |first: &First| author.has_seen(Dot::from_bytes(*first));
+        if self.table.iter().all(|(_, first)| has_seen(first))
+            && self.more.iter().all(|(_, dot)| author.has_seen(*dot))
+        {
+            self.table.clear();
+            self.more.clear();
+            return;
+        }
+        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
+            if self.table.at(cell).is_some() {
+                self.remove_at(author, cell);
+            }
+        }
+    }
+
+    /// Takes the additions out that are old.
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, older: &mut Self) {
+        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
+            let Some((name, first)) = self.table.at(cell) else { continue };
+            let all = std::iter::once(Dot::from_bytes(*first)).chain(self.more_of(cell));
+            let (old, new): (Additions, Additions) = all.partition(|dot| is_old(*dot));
+            old.iter().for_each(|dot| older.insert(name, *dot));
+            if old.is_empty() {
+                continue;
+            }
+            old.iter().chain(&new).for_each(|dot| _ = self.more.remove(&(cell, *dot)));
+            if let (Some((first, more)), Some(known)) = (new.split_first(), self.table.at_mut(cell)) {
+                *known = first.to_bytes();
+                self.more.extend(more.iter().map(|dot| (cell, *dot)));
+            } else {
+                self.table.remove(cell);
+            }
+        }
+    }
+}
+
+impl Part for Members {
+    type Change<'a> = NoChange;
+    type Image<'a> = Vec<Member<'a>>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
+        match *change {}
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        match self {
+            Self::Few(block) => {
+                block.change_all(|_, additions| additions.retain(|dot| !author.has_seen(*dot)));
+            }
+            Self::Many(many) => many.clear(author),
+        }
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.iter().any(|(_, additions)| additions.into_iter().any(test))
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        let mut older = Self::new(seed);
+        self.many_mut(seed).split_off(is_old, older.many_mut(seed));
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        let many = self.many_mut(0);
+        for (name, additions) in other.iter() {
+            additions.into_iter().for_each(|dot| many.insert(name, dot));
+        }
+    }
+
+    fn spread(&mut self, seed: u64) {
+        self.many_mut(seed);
+    }
+
+    fn gather(&mut self) {
+        if let Self::Many(many) = self
+            && let Some(block) = Block::of(many.table.len(), many.range(0..u32::MAX))
+        {
+            *self = Self::Few(block);
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        match self {
+            Self::Few(block) => block.is_empty(),
+            Self::Many(many) => many.table.is_empty(),
+        }
+    }
+
+    fn end(&self) -> usize {
+        self.table().map_or(usize::from(!self.is_empty()), Table::end)
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        match self {
+            Self::Few(block) if cell == 0 => block.image_size(),
+            Self::Few(_) => 0,
+            Self::Many(many) => many.table.at(cell).map_or(0, |(name, _)| COPIED + name.len()),
+        }
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+        let member = |(name, additions)| Member { name: Bytes::new(name), additions };
+        match self {
+            Self::Few(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
+            Self::Many(many) => many.range(cells).map(member).collect(),
+        }
+    }
+
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        let many = self.many_mut(0);
+        for member in snapshot {
+            let mut additions = member.additions.into_iter().map(name);
+            if let Some(first) = additions.next() {
+                let cell = many.table.find_or_insert(member.name, || first.to_bytes());
+                many.more.extend(additions.map(|dot| (cell, dot)));
+            }
+        }
+    }
+
+    fn write_to(&self, store: &mut Store, key: &[u8]) {
+        store.add_members(key, &self.names().collect::<Vec<_>>());
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        let is_small =
+            self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
+        if is_small { "intset" } else { "hashtable" }
+    }
+
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+        extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let additions = |additions: Additions| {
+            let mut dots: Vec<_> =
+                additions.into_iter().map(|dot| (incarnations.id(dot.incarnation()), dot.number())).collect();
+            dots.sort_unstable();
+            dots
+        };
+        let mut members: Vec<_> =
+            self.iter().map(|(name, found)| (Bytes::new(name), additions(found))).collect();
+        members.sort_unstable();
+        format!("{members:?}")
+    }
+}

@@ -1,0 +1,270 @@
+//! Ids of the entries in a stream, and the order in which late entries arrived.
+//!
+//! An id is a time and a count. If a cluster has several sites, the last 16 bits of the count are those of the site, so two
+//! sites never choose the same id.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+use crate::causal::Incarnation;
+use crate::collections::chunk::{Spot, Write};
+use crate::types::list::position::mark_of;
+use crate::varint::{folded, read, unfolded, write};
+
+/// The id of an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Id {
+    /// Milliseconds since 1970.
+    pub(crate) ms: u64,
+    pub(crate) count: u64,
+}
+
+/// The number of bits of a count that say which site has chosen it.
+const MARK_BITS: u32 = 16;
+
+/// The lowest mark of a site. Counts of a site without others begin with 0, so they do not look like marks.
+const MARKS: u64 = 1 << (MARK_BITS - 1);
+
+/// Returns the mark of a site, which is the same in all its incarnations.
+pub(crate) fn site_mark(site: NodeName) -> u64 {
+    MARKS | u64::from(mark_of(ReplicaId::new(site, 0))) & (MARKS - 1)
+}
+
+impl Id {
+    pub(crate) const MIN: Self = Self { ms: 0, count: 0 };
+    pub(crate) const MAX: Self = Self { ms: u64::MAX, count: u64::MAX };
+
+    /// Returns the id after this one, unless it is the last.
+    pub(crate) fn next(self) -> Option<Self> {
+        match self.count.checked_add(1) {
+            Some(count) => Some(Self { count, ..self }),
+            None => Some(Self { ms: self.ms.checked_add(1)?, count: 0 }),
+        }
+    }
+
+    /// Returns the id before this one, unless it is the first.
+    pub(crate) fn previous(self) -> Option<Self> {
+        match self.count.checked_sub(1) {
+            Some(count) => Some(Self { count, ..self }),
+            None => Some(Self { ms: self.ms.checked_sub(1)?, count: u64::MAX }),
+        }
+    }
+
+    /// Returns the id of a new entry at a time, if this one is the latest of the stream. `mark` is that of the site, or 0 if there
+    /// are no others. Returns `None` if the time is over or has no further count.
+    pub(crate) fn new_at(self, ms: u64, mark: u64) -> Option<Self> {
+        let count = match ms.cmp(&self.ms) {
+            Ordering::Greater => mark,
+            Ordering::Equal => count_after(self.count, mark)?,
+            Ordering::Less => return None,
+        };
+        Some(Self { ms, count })
+    }
+}
+
+/// Returns the next count of a site within a millisecond.
+fn count_after(count: u64, mark: u64) -> Option<u64> {
+    if mark == 0 {
+        count.checked_add(1)
+    } else {
+        Some(((count >> MARK_BITS) + 1).checked_mul(1 << MARK_BITS)? | mark)
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.ms, self.count)
+    }
+}
+
+/// An entry with one content, as nearly all are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Added {
+    id: Id,
+    /// The number of the change.
+    number: u64,
+    /// The number of the entry's arrival, or 0 if it was newer than all others.
+    arrival: u64,
+}
+
+impl From<Added> for Id {
+    fn from(added: Added) -> Self {
+        added.id
+    }
+}
+
+/// The entries before the next one: the last id, the last entries of two incarnations, and the last late arrival.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Before {
+    id: Id,
+    /// The number of each entry, and the mark of its site.
+    incarnations: [(Incarnation, u64, u64); 2],
+    arrival: u64,
+}
+
+/// The entry is of the other incarnation than the last one.
+const OTHER: u8 = 1;
+/// The time differs from that of the last entry. The difference follows.
+const LATER: u8 = 2;
+/// The count does not follow from the last entries. It follows here.
+const COUNT: u8 = 4;
+/// The number is not the next one of the incarnation. The difference follows.
+const NUMBER: u8 = 8;
+/// The incarnation is none of the last two. It follows.
+const INCARNATION: u8 = 16;
+/// The entry was late. The difference to the last late arrival follows.
+const LATE: u8 = 32;
+
+/// The combinations that a form can stand for. Others follow the form [`FLAGS`].
+const SHORT: [u8; 4] = [0, LATER, OTHER, OTHER | LATER];
+const FLAGS: u8 = 4;
+
+impl Before {
+    /// Returns the count that the next id of a site has, as far as the last entries show.
+    fn next_count(&self, is_later: bool, mark: u64) -> u64 {
+        if is_later { mark } else { count_after(self.id.count, mark).unwrap_or(0) }
+    }
+
+    fn note(&mut self, incarnation: Incarnation, Added { id, number, arrival }: Added) {
+        let mark = if id.count & MARKS > 0 { id.count & ((1 << MARK_BITS) - 1) } else { 0 };
+        if self.incarnations[0].0 != incarnation {
+            self.incarnations[1] = self.incarnations[0];
+        }
+        (self.id, self.incarnations[0]) = (id, (incarnation, number, mark));
+        if arrival > 0 {
+            self.arrival = arrival;
+        }
+    }
+}
+
+impl Spot for Added {
+    type Position = Id;
+    type Last = Before;
+
+    fn of(id: &Id, write: &Write<'_>) -> Option<Self> {
+        Some(Self { id: *id, number: write.dot.number(), arrival: write.time })
+    }
+
+    fn compare(&self, id: &Id) -> Ordering {
+        self.id.cmp(id)
+    }
+
+    fn change(&self) -> (u64, u64) {
+        (self.number, self.arrival)
+    }
+
+    fn pack(self, incarnation: Incarnation, last: &mut Before, bytes: &mut Vec<u8>) -> u8 {
+        let known = last.incarnations.iter().position(|(other, ..)| *other == incarnation);
+        let (_, number, mark) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
+        let is_later = self.id.ms != last.id.ms;
+        let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
+        let flags = flag(known == Some(1), OTHER)
+            | flag(is_later, LATER)
+            | flag(self.id.count != last.next_count(is_later, mark), COUNT)
+            | flag(self.number != number.wrapping_add(1), NUMBER)
+            | flag(known.is_none(), INCARNATION)
+            | flag(self.arrival > 0, LATE);
+        let short = SHORT.iter().position(|short| *short == flags);
+        if short.is_none() {
+            bytes.push(flags);
+        }
+        let difference = |new: u64, old: u64| folded(new.wrapping_sub(old).cast_signed());
+        for (flag, value) in [
+            (INCARNATION, incarnation.into()),
+            (LATER, self.id.ms.wrapping_sub(last.id.ms)),
+            (COUNT, self.id.count),
+            (NUMBER, difference(self.number, number)),
+            (LATE, difference(self.arrival, last.arrival)),
+        ] {
+            if flags & flag > 0 {
+                write(bytes, value);
+            }
+        }
+        last.note(incarnation, self);
+        short.and_then(|short| u8::try_from(short).ok()).unwrap_or(FLAGS)
+    }
+
+    fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+        let mut flags = SHORT.get(usize::from(form)).copied();
+        if flags.is_none() {
+            let (given, after) = rest.split_first()?;
+            (flags, *rest) = (Some(*given), after);
+        }
+        let flags = flags?;
+        let mut next = |flag: u8| if flags & flag > 0 { read(rest).map(Some) } else { Some(None) };
+        let (mut incarnation, mut number, mut mark) = last.incarnations[usize::from(flags & OTHER)];
+        if let Some(new) = next(INCARNATION)? {
+            (incarnation, number, mark) = (Incarnation::try_from(new).ok()?, 0, 0);
+        }
+        let later = next(LATER)?;
+        let ms = last.id.ms.wrapping_add(later.unwrap_or(0));
+        let count = next(COUNT)?.unwrap_or_else(|| last.next_count(later.is_some(), mark));
+        let sum = |old: u64, difference| old.wrapping_add_signed(unfolded(difference));
+        number = next(NUMBER)?.map_or(number.wrapping_add(1), |difference| sum(number, difference));
+        let arrival = next(LATE)?.map_or(0, |difference| sum(last.arrival, difference));
+        let added = Self { id: Id { ms, count }, number, arrival };
+        last.note(incarnation, added);
+        Some((incarnation, added))
+    }
+}
+
+/// The place of a late entry in the order of arrival: after an entry that was newer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Arrival {
+    /// The newest id at that time.
+    pub(crate) top: Id,
+    /// The number of changes that the site knew.
+    pub(crate) number: u64,
+}
+
+impl Spot for Arrival {
+    type Position = Self;
+    /// The last one, and its incarnation.
+    type Last = (Incarnation, Self);
+
+    fn of(position: &Self, _: &Write<'_>) -> Option<Self> {
+        Some(*position)
+    }
+
+    fn compare(&self, other: &Self) -> Ordering {
+        self.cmp(other)
+    }
+
+    fn change(&self) -> (u64, u64) {
+        (self.number, 0)
+    }
+
+    /// The form says whether the incarnation and the count follow.
+    fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
+        let (last_incarnation, before) = std::mem::replace(last, (incarnation, self));
+        write(bytes, self.top.ms.wrapping_sub(before.top.ms));
+        write(bytes, self.number.wrapping_sub(before.number));
+        let mut form = 0;
+        if last_incarnation != incarnation {
+            write(bytes, incarnation.into());
+            form |= 1;
+        }
+        if before.top.count != self.top.count {
+            write(bytes, self.top.count);
+            form |= 2;
+        }
+        form
+    }
+
+    fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+        let (mut incarnation, Self { mut top, number }) = *last;
+        top.ms = top.ms.wrapping_add(read(rest)?);
+        let number = number.wrapping_add(read(rest)?);
+        if form & 1 > 0 {
+            incarnation = Incarnation::try_from(read(rest)?).ok()?;
+        }
+        if form & 2 > 0 {
+            top.count = read(rest)?;
+        }
+        *last = (incarnation, Self { top, number });
+        Some(*last)
+    }
+}

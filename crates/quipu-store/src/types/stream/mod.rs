@@ -1,0 +1,470 @@
+//! The entries of a stream by [id](super::stream::id).
+//!
+//! Readers go by the order of arrival, not by id: an entry of another site can be *late*, which means older than the newest one
+//! here. A late entry comes after all that had arrived before it. The order is that of the site's log, so it is the same after a
+//! restart.
+//!
+//! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
+
+mod authors;
+pub(crate) mod commands;
+mod copied;
+pub(crate) mod groups;
+mod history;
+pub(crate) mod id;
+mod id_set;
+mod merge;
+mod names;
+mod pending;
+mod plain;
+mod writes;
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::change::FieldSum;
+use super::{ENTRY, Part, extrapolate};
+use crate::causal::{Author, Dot, Incarnations};
+use crate::collections::Sequence;
+use crate::collections::block::{ENTRIES, take};
+use crate::collections::chunk::{Element, Write};
+use crate::collections::lazy_free::LARGE;
+use crate::ordered;
+use crate::store::Store;
+use crate::varint::write;
+use authors::Authors;
+use copied::StreamImage;
+use groups::{GroupChange, Groups};
+use id::{Added, Arrival, Id};
+use names::Names;
+pub(crate) use plain::PlainStream;
+
+/// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
+pub(crate) const STREAM_NODE: usize = 100;
+
+#[derive(Clone, Default)]
+pub(crate) struct Stream {
+    entries: Sequence<Added>,
+    /// The ids of late entries in the order of their arrival.
+    late: Sequence<Arrival>,
+    names: Names,
+    /// The newest id that has arrived.
+    top: Id,
+    /// The number of the latest arrival.
+    arrived: u64,
+    /// The changes that have set the last id. A new one replaces those that its author had seen. They remain when all entries are
+    /// removed, so an empty stream exists as in Redis.
+    lasts: SmallVec<[(Dot, Id); 1]>,
+    /// The number of entries that were ever added, as far as this site knows.
+    added: u64,
+    /// The highest id that was removed by itself.
+    removed: Id,
+    authors: Authors,
+    groups: Groups,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum StreamChange<'a> {
+    /// Adds an entry: names and values by turns.
+    Add {
+        id: Id,
+        #[serde(borrow)]
+        texts: Vec<&'a Bytes>,
+    },
+    /// Removes what the author had seen from one id to another, or at one.
+    Cut(Vec<(Id, Option<Id>)>),
+    /// Sets the last id, and optionally the number of added entries and the highest removed id.
+    SetLast { id: Id, added: Option<u64>, removed: Option<Id> },
+    /// Changes a consumer group.
+    Group {
+        name: &'a Bytes,
+        birth: u64,
+        #[serde(borrow)]
+        change: GroupChange<'a>,
+    },
+}
+
+/// An entry as readers see it: names and values by turns.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Entry<'a> {
+    pub(crate) id: Id,
+    pub(crate) texts: Vec<&'a [u8]>,
+}
+
+/// Reading.
+impl Stream {
+    /// Number of entries.
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the id after which the next one has to come.
+    pub(crate) fn last_id(&self) -> Id {
+        self.lasts.iter().map(|(_, id)| *id).chain(self.entries.last()).max().unwrap_or(Id::MIN)
+    }
+
+    /// Returns the number of entries that were ever added, and the highest id that was removed by itself.
+    pub(crate) const fn history(&self) -> (u64, Id) {
+        (self.added, self.removed)
+    }
+
+    /// Returns the entries from one id to another.
+    pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = Entry<'_>> {
+        let entries = self.entries.from(from).take_while(move |entry| entry.compare(&until).is_le());
+        entries.map(|entry| self.entry(&entry))
+    }
+
+    /// Returns the same, beginning with the last one.
+    pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = Entry<'_>> {
+        let entries = self.entries.back_from(until).take_while(move |entry| entry.compare(&from).is_ge());
+        entries.map(|entry| self.entry(&entry))
+    }
+
+    /// Returns the id of the entry at an index.
+    pub(crate) fn id_at(&self, index: usize) -> Option<Id> {
+        self.entries.elements(index).next().map(|entry| entry.position())
+    }
+
+    /// Returns the number of entries before an id, but at most `max`.
+    pub(crate) fn count_before(&self, id: Id, max: usize) -> usize {
+        self.entries.count(&Id::MIN, &id, max)
+    }
+
+    pub(crate) fn has_entry(&self, id: Id) -> bool {
+        self.entries.at(&id).is_some()
+    }
+
+    /// Returns the place of what arrived last.
+    pub(crate) const fn now(&self) -> Arrival {
+        Arrival { top: self.top, number: self.arrived }
+    }
+
+    /// Returns the place of an id in the order of arrival.
+    pub(crate) fn arrival_of(&self, id: Id) -> Arrival {
+        let number = self.entries.at(&id).map_or(0, |entry| arrival(&entry));
+        self.late_at(number).unwrap_or(Arrival { top: id, number: 0 })
+    }
+
+    /// Returns the place of the late entry with an arrival number.
+    fn late_at(&self, number: u64) -> Option<Arrival> {
+        let late = self.late.seek(|late| late.position().number < number).next()?.position();
+        (late.number == number).then_some(late)
+    }
+
+    /// Returns the entries that arrived after a place, in the order of arrival.
+    pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = Entry<'_>> {
+        self.elements_after(place).map(|(_, entry)| self.entry(&entry))
+    }
+
+    /// Returns the same entries with their places.
+    fn elements_after(&self, place: Arrival) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
+        let punctual = self
+            .entries
+            .from(place.top)
+            .filter(move |entry| entry.compare(&place.top).is_gt() && arrival(entry) == 0);
+        let mut punctual =
+            punctual.map(|entry| (Arrival { top: entry.position(), number: 0 }, entry)).peekable();
+        let late = self.late.seek(move |late| late.position() <= place);
+        let late = late.flat_map(move |late| {
+            let place = late.position();
+            let ids = late.values().map(|(_, id)| unpacked(place.top, id)).collect::<SmallVec<[Id; 1]>>();
+            ids.into_iter().filter_map(move |id| {
+                let entry = self.entries.at(&id)?;
+                // The record can be that of a removed entry with the same id.
+                (arrival(&entry) == place.number).then_some((place, entry))
+            })
+        });
+        let (mut late, mut top) = (late.peekable(), place.top);
+        std::iter::from_fn(move || {
+            // The search for the next punctual entry can skip many late ones, so it is put off while possible.
+            let is_late = late.peek().is_some_and(|(late, _)| {
+                late.top <= top || punctual.peek().is_none_or(|(next, _)| late < next)
+            });
+            let next = if is_late { late.next() } else { punctual.next() }?;
+            top = next.0.top;
+            Some(next)
+        })
+    }
+
+    /// Returns an entry of a chunk. If two sites concurrently added entries with the same id, it has the contents of both.
+    fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> Entry<'a> {
+        let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
+            entry.values().map(|(_, content)| self.names.unpack(content)).collect();
+        ordered::sort(&mut contents);
+        contents.dedup();
+        let id = entry.position();
+        let first = contents.pop().unwrap_or_default();
+        Entry { id, texts: if contents.is_empty() { first } else { [contents.concat(), first].concat() } }
+    }
+}
+
+/// Returns the content of an entry that arrived first. Nearly all have one.
+fn first_write<'a>(entry: &'a Element<'_, Added>) -> Write<'a> {
+    entry.writes().min().expect("an element has a value")
+}
+
+/// Returns the number of an entry's arrival, or 0 if it was newer than all others.
+fn arrival(entry: &Element<'_, Added>) -> u64 {
+    first_write(entry).time
+}
+
+/// Encodes the id of a late entry.
+fn packed(top: Id, id: Id) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(8);
+    write(&mut bytes, top.ms.wrapping_sub(id.ms));
+    write(&mut bytes, id.count);
+    bytes
+}
+
+fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
+    Id { ms: top.ms.wrapping_sub(take(&mut bytes)), count: take(&mut bytes) }
+}
+
+/// Changes.
+impl Stream {
+    /// Adds an entry. `number` is that of its arrival.
+    fn add(&mut self, id: Id, texts: &[&Bytes], dot: Dot, number: u64) {
+        if number > self.arrived {
+            // Otherwise the entry comes again after a restart.
+            (self.arrived, self.added) = (number, self.added + 1);
+        }
+        let content = self.names.pack(texts);
+        let write = |time| Write { time, value: Bytes::new(&content), dot };
+        if id > self.top {
+            self.top = id;
+            self.authors.add(id, &write(0), false);
+            return self.entries.add(&[Element::of(id, write(0))]);
+        }
+        // After a restart, an entry can come again.
+        let known = self.entries.at(&id);
+        let is_shared = known.is_some();
+        let known =
+            known.and_then(|entry| entry.writes().find(|known| known.dot == dot).map(|known| known.time));
+        match known {
+            Some(0) => return,
+            Some(_) => {}
+            None => {
+                self.authors.add(id, &write(number), is_shared);
+                self.entries.put(&id, write(number), |_| false);
+            }
+        }
+        if self.late_at(number).is_some() {
+            return;
+        }
+        let place = Arrival { top: self.top, number };
+        let late = packed(self.top, id);
+        let dot = Dot::new(dot.incarnation(), number.clamp(1, Dot::PENDING));
+        self.late.put(&place, Write { time: 0, value: Bytes::new(&late), dot }, |_| false);
+    }
+
+    /// Removes the entries in a range for which `goes` is true.
+    fn cut(&mut self, range: Option<(&Id, &Id)>, goes: impl Fn(Dot) -> bool) {
+        let mut late = Vec::new();
+        self.entries.retain(range, &mut |_, write| {
+            let goes = goes(write.dot);
+            if goes {
+                self.authors.remove(write.dot);
+                late.extend((write.time > 0).then_some(write.time));
+            }
+            !goes
+        });
+        if self.entries.is_empty() {
+            (self.late, self.authors) = Default::default();
+        }
+        for number in late {
+            if let Some(place) = self.late_at(number) {
+                self.late.retain(Some((&place, &place)), &mut |_, _| false);
+            }
+        }
+    }
+
+    fn set_last(&mut self, id: Id, author: &Author<'_>) {
+        self.lasts.retain(|(dot, _)| !author.has_seen(*dot));
+        self.lasts.push((author.dot, id));
+    }
+}
+
+impl Part for Stream {
+    type Change<'a> = StreamChange<'a>;
+    type Image<'a> = StreamImage<'a>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn apply(
+        &mut self,
+        change: &StreamChange<'_>,
+        author: &Author<'_>,
+        (incarnations, _): (&Incarnations, u64),
+    ) {
+        match change {
+            StreamChange::Add { id, texts } => {
+                self.add(*id, texts, author.dot, incarnations.arrival_of(author.dot));
+                self.set_last(*id, author);
+            }
+            StreamChange::Cut(ranges) => {
+                for (from, until) in ranges {
+                    if until.is_none() && *from > self.removed && self.has_entry(*from) {
+                        self.removed = *from;
+                    }
+                    self.cut(Some((from, until.as_ref().unwrap_or(from))), |dot| author.has_seen(dot));
+                }
+            }
+            StreamChange::SetLast { id, added, removed } => {
+                self.set_last(*id, author);
+                if self.entries.is_empty() {
+                    // What comes next is not late, even if the last id was higher before.
+                    self.top = *id;
+                }
+                self.added = added.unwrap_or(self.added);
+                self.removed = removed.unwrap_or(self.removed);
+            }
+            StreamChange::Group { name, birth, change } => {
+                self.change_group((name, *birth), change, author, incarnations);
+            }
+        }
+    }
+
+    fn apply_beside(
+        &mut self,
+        (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
+        change: &StreamChange<'_>,
+        author: &Author<'_>,
+        around: (&Incarnations, u64),
+        _: u64,
+    ) {
+        let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
+        here.apply(change, author, around);
+        if !Self::adds(change) {
+            other.apply(change, author, around);
+        } else if !matches!(change, StreamChange::Group { .. }) {
+            other.lasts.retain(|(dot, _)| !author.has_seen(*dot));
+        }
+    }
+
+    fn adds(change: &StreamChange<'_>) -> bool {
+        match change {
+            StreamChange::Add { .. } | StreamChange::SetLast { .. } => true,
+            StreamChange::Cut(_) => false,
+            StreamChange::Group { change, .. } => {
+                matches!(change, GroupChange::Begin { progress, .. } if progress.turn == 0)
+            }
+        }
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        self.groups.take_out(&|dot| author.has_seen(dot));
+        self.lasts.retain(|(dot, _)| !author.has_seen(*dot));
+        if self.entries.has(&|dot| !author.has_seen(dot)) {
+            self.cut(None, |dot| author.has_seen(dot));
+        } else {
+            (self.entries, self.late, self.authors) = Default::default();
+        }
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.lasts.iter().any(|(dot, _)| test(*dot))
+            || self.groups.all().any(|group| test(group.dot))
+            || self.entries.has(test)
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
+        // Records of late entries that are in the other part have no effect.
+        let (entries, groups) = (self.entries.take_out(is_old), self.groups.take_out(is_old));
+        self.authors.drop_index();
+        let mut older = Self { entries, groups, ..self.clone() };
+        older.lasts.retain(|(dot, _)| is_old(*dot));
+        self.lasts.retain(|(dot, _)| !is_old(*dot));
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        for entry in other.entries.elements(0) {
+            self.authors.restore(std::slice::from_ref(&entry));
+            for write in entry.writes() {
+                let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
+                let content = self.names.pack(&texts);
+                self.entries
+                    .put(&entry.position(), Write { value: Bytes::new(&content), ..write }, |_| false);
+            }
+        }
+        self.late.add_all(&other.late);
+        self.groups.join(other.groups);
+        let new = other.lasts.into_iter().filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
+        let new: SmallVec<[_; 1]> = new.collect();
+        self.lasts.extend(new);
+        self.top = self.top.max(other.top);
+        self.arrived = self.arrived.max(other.arrived);
+        self.added = self.added.max(other.added);
+        self.removed = self.removed.max(other.removed);
+    }
+
+    fn gather(&mut self) {
+        self.entries.gather();
+        self.late.gather();
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES || self.count_groups() + self.count_consumers() >= LARGE
+    }
+
+    fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.lasts.is_empty() && self.groups.is_empty()
+    }
+
+    fn end(&self) -> usize {
+        self.entries.end().max(self.late.end()).max(self.groups.end())
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        let pending: usize = self.groups.all().map(|group| group.pending.stored().size_at(cell)).sum();
+        self.entries.size_at(cell) + self.late.size_at(cell) + pending
+    }
+
+    fn copied(&self, cells: Range<u32>) -> StreamImage<'_> {
+        StreamImage::of(self, cells)
+    }
+
+    fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
+        snapshot.add_to(self, name);
+    }
+
+    fn write_to(&self, store: &mut Store, key: &[u8]) {
+        self.plain().write_to(store, key);
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "stream"
+    }
+
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+        let size = |entry: Entry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
+        extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
+        let entries = self.entries.elements(0).map(|entry| {
+            let mut writes: Vec<_> = entry
+                .writes()
+                .map(|write| (name(write.dot), format!("{:?}", self.names.unpack(write.value))))
+                .collect();
+            writes.sort_unstable();
+            (entry.position(), writes)
+        });
+        let entries: Vec<_> = entries.collect();
+        assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
+        let mut lasts: Vec<_> = self.lasts.iter().map(|(dot, id)| (name(*dot), *id)).collect();
+        lasts.sort_unstable();
+        let groups: Vec<_> = self.groups.all().map(|group| group.dump(incarnations)).collect();
+        for group in self.groups.all() {
+            assert_eq!(self.lag(group), self.undelivered(group).count());
+        }
+        format!("{entries:?} {lasts:?} {groups:?}")
+    }
+}

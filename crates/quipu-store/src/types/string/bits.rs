@@ -1,0 +1,320 @@
+//! The bits of a string that `SETBIT` has changed. They lie on top of the written value.
+//!
+//! A 1 is an addition, and a 0 removes the additions that its author had seen. So two sites can change different bits of a string, and
+//! of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this site has a change of every other one that had seen it.
+//! Nobody can then remove anything else without the addition, and the bit is all that is stored.
+
+mod merge;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use super::value::Write;
+use super::{More, Scalar, is_seen_dot};
+use crate::causal::{Author, Dot, Incarnations, Settled};
+
+/// The change of one bit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Digit {
+    Zero,
+    /// A zero in the last byte of the string, or behind it. The string must not become shorter.
+    LastZero,
+    One,
+}
+
+/// Changed bits. Positions count from the first bit of the string.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bits {
+    /// The string that follows from the old changes.
+    #[serde(with = "serde_bytes")]
+    old: Vec<u8>,
+    /// The latest of these changes of each incarnation.
+    marks: Vec<Dot>,
+    /// The latest change of each incarnation, old or not.
+    latest: Vec<Dot>,
+    /// Other additions.
+    ones: BTreeSet<(u32, Dot)>,
+    /// Zeros that keep the string as long as it is.
+    ends: BTreeSet<(u32, Dot)>,
+    /// The written values in which a bit is 0 now.
+    zeros: BTreeSet<(Dot, u32)>,
+    /// The [number](Settled::number) of the settled changes when old additions were last searched.
+    #[serde(skip)]
+    searched: u64,
+}
+
+impl Bits {
+    fn change(&mut self, author: &Author<'_>, at: u32, digit: Digit, writes: impl Iterator<Item = Dot>) {
+        mark(&mut self.latest, author.dot);
+        let here = self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).copied();
+        let seen: SmallVec<[(u32, Dot); 1]> = here.filter(|(_, dot)| is_seen_dot(author, *dot)).collect();
+        seen.iter().for_each(|one| _ = self.ones.remove(one));
+        if digit == Digit::One {
+            self.ones.insert((at, author.dot));
+            return;
+        }
+        if has(&self.old, at) && self.is_old_seen(author) {
+            put(&mut self.old, at, false);
+        }
+        self.zeros.extend(writes.map(|dot| (dot, at)));
+        if digit == Digit::LastZero {
+            self.ends.insert((at, author.dot));
+        }
+    }
+
+    /// Returns true if the author had seen all old changes. Otherwise its change is older than them, and a snapshot already had it.
+    fn is_old_seen(&self, author: &Author<'_>) -> bool {
+        self.marks.iter().all(|mark| is_seen_dot(author, *mark))
+    }
+
+    /// Removes everything that the author had seen.
+    pub(super) fn clear(&mut self, author: &Author<'_>) {
+        if self.is_old_seen(author) {
+            (self.old, self.marks) = (Vec::new(), Vec::new());
+        }
+        self.latest.retain(|dot| !is_seen_dot(author, *dot));
+        self.ones.retain(|(_, dot)| !is_seen_dot(author, *dot));
+        self.ends.retain(|(_, dot)| !is_seen_dot(author, *dot));
+    }
+
+    /// Forgets the zeros in written values that are no longer there.
+    pub(super) fn keep_zeros(&mut self, is_there: impl Fn(Dot) -> bool) {
+        self.zeros.retain(|(dot, _)| is_there(*dot));
+    }
+
+    /// Adds the old changes to the string.
+    fn settle(&mut self, settled: &Settled) {
+        let Self { old, marks, ones, ends, .. } = self;
+        for (list, digit) in [(ones, true), (ends, false)] {
+            list.retain(|(at, dot)| {
+                let is_old = settled.has(*dot);
+                if is_old {
+                    if digit || !has(old, *at) {
+                        put(old, *at, digit);
+                    }
+                    mark(marks, *dot);
+                }
+                !is_old
+            });
+        }
+        self.searched = settled.number();
+    }
+
+    /// Number of changes that are not old.
+    fn recent(&self) -> usize {
+        self.ones.len() + self.ends.len()
+    }
+
+    /// Returns true if there is a string without a written value.
+    pub(super) fn is_alive(&self) -> bool {
+        !self.old.is_empty() || self.recent() > 0
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_alive() && self.zeros.is_empty()
+    }
+
+    /// Returns the approximate size in a snapshot.
+    pub(super) fn size(&self) -> usize {
+        self.old.len() + 16 * (self.recent() + self.zeros.len())
+    }
+
+    /// Returns the length of the string on a written value.
+    fn length_on(&self, write: Option<&Write>) -> usize {
+        let last = self.ones.last().into_iter().chain(self.ends.last()).map(|(at, _)| byte(*at) + 1).max();
+        let written = write.map_or(0, |write| write.value.bytes().len());
+        self.old.len().max(written).max(last.unwrap_or(0))
+    }
+
+    fn has_on(&self, write: Option<&Write>, at: u32) -> bool {
+        let is_written =
+            |write: &Write| has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at));
+        has(&self.old, at)
+            || self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).next().is_some()
+            || write.is_some_and(is_written)
+    }
+
+    /// Returns the string on a written value.
+    pub(super) fn on(&self, write: Option<&Write>) -> Cow<'_, [u8]> {
+        self.part_on(write, 0..self.length_on(write))
+    }
+
+    /// Returns some bytes of that string. They must not go beyond its end.
+    fn part_on(&self, write: Option<&Write>, bytes: Range<usize>) -> Cow<'_, [u8]> {
+        let old = within(&self.old, &bytes);
+        let Some(first) =
+            u32::try_from(8 * bytes.start as u64).ok().filter(|_| write.is_some() || self.recent() > 0)
+        else {
+            return Cow::Borrowed(old);
+        };
+        let mut part = write.map_or_else(Vec::new, |write| within(write.value.bytes(), &bytes).to_vec());
+        part.resize(bytes.len(), 0);
+        let is_within = |at: &u32| byte(*at) < bytes.end;
+        if let Some(write) = write {
+            let zeros = self.zeros.range((write.dot, first)..=(write.dot, u32::MAX)).map(|(_, at)| *at);
+            zeros.take_while(is_within).for_each(|at| put(&mut part, at - first, false));
+        }
+        part.iter_mut().zip(old).for_each(|(byte, old)| *byte |= old);
+        let ones = self.ones.range((first, Dot::MIN)..).map(|(at, _)| *at);
+        ones.take_while(is_within).for_each(|at| put(&mut part, at - first, true));
+        Cow::Owned(part)
+    }
+
+    /// Returns true if `test` is true for the last change. The bits are as old as that one.
+    pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.latest.iter().any(|dot| test(*dot))
+    }
+
+    /// Takes the bits out if all are old.
+    pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
+        if self.latest.iter().all(|dot| is_old(*dot)) { std::mem::take(self) } else { Self::default() }
+    }
+
+    /// Adds bits that were split off.
+    pub(super) fn join(&mut self, other: Self) {
+        self.old.resize(self.old.len().max(other.old.len()), 0);
+        self.old.iter_mut().zip(&other.old).for_each(|(byte, other)| *byte |= other);
+        other.marks.into_iter().for_each(|dot| mark(&mut self.marks, dot));
+        other.latest.into_iter().for_each(|dot| mark(&mut self.latest, dot));
+        self.ones.extend(other.ones);
+        self.ends.extend(other.ends);
+        self.zeros.extend(other.zeros);
+    }
+
+    /// Replaces the dots of all changes.
+    pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
+        self.marks.iter_mut().chain(&mut self.latest).for_each(|dot| *dot = name(*dot));
+        for list in [&mut self.ones, &mut self.ends] {
+            *list = list.iter().map(|(at, dot)| (*at, name(*dot))).collect();
+        }
+        self.zeros = self.zeros.iter().map(|(dot, at)| (name(*dot), *at)).collect();
+    }
+}
+
+/// A string of which a part can be read without building the whole.
+pub(crate) enum Text<'a> {
+    Whole(Cow<'a, [u8]>),
+    /// Changed bits on a written value.
+    Changed(&'a Bits, Option<&'a Write>),
+}
+
+impl Default for Text<'_> {
+    fn default() -> Self {
+        Self::Whole(Cow::default())
+    }
+}
+
+impl Text<'_> {
+    /// Number of bytes.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Whole(string) => string.len(),
+            Self::Changed(bits, write) => bits.length_on(*write),
+        }
+    }
+
+    /// Returns the bytes in a range, as far as there are any.
+    pub(crate) fn get(&self, bytes: Range<usize>) -> Cow<'_, [u8]> {
+        match self {
+            Self::Whole(string) => Cow::Borrowed(within(string, &bytes)),
+            Self::Changed(bits, write) => bits.part_on(*write, bytes.start..bytes.end.min(self.len())),
+        }
+    }
+}
+
+impl Scalar {
+    /// Changes one bit of the string.
+    pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, settled: &Settled) {
+        let writes: SmallVec<[Dot; 1]> =
+            self.writes().map(|write| write.dot).filter(|dot| is_seen_dot(author, *dot)).collect();
+        let bits = self.more.get_or_insert_default().bits.get_or_insert_default();
+        bits.change(author, at, digit, writes.into_iter());
+        if settled.is_all() || bits.searched != settled.number() {
+            self.settle(settled);
+        }
+        self.tidy();
+    }
+
+    /// Stores old bits without their dots, and a written value with them if it is old, too.
+    fn settle(&mut self, settled: &Settled) {
+        let Some(More { writes, bits: Some(bits), .. }) = self.more.as_deref_mut() else { return };
+        bits.settle(settled);
+        let is_alone = bits.recent() == 0 && writes.is_empty();
+        let is_old = |write: &mut Write| is_alone && !write.value.is_missing() && settled.has(write.dot);
+        if let Some(write) = self.write.take_if(is_old) {
+            let string = bits.on(Some(&write)).into_owned();
+            mark(&mut bits.marks, write.dot);
+            (bits.old, bits.zeros) = (string, BTreeSet::new());
+        }
+    }
+
+    /// Returns the bit at a position and the length of the string in bytes, if there are changed bits and no sum.
+    pub(crate) fn bit(&self, at: u32, incarnations: &Incarnations) -> Option<(bool, usize)> {
+        let bits = self.bits().filter(|_| !self.has_sums())?;
+        let write = self.latest(incarnations);
+        Some((bits.has_on(write, at), bits.length_on(write)))
+    }
+
+    /// Returns the string, if there are changed bits and no sum.
+    pub(crate) fn changed_text(&self, incarnations: &Incarnations) -> Option<Text<'_>> {
+        let bits = self.bits().filter(|_| !self.has_sums())?;
+        Some(Text::Changed(bits, self.latest(incarnations)))
+    }
+
+    pub(super) fn bits(&self) -> Option<&Bits> {
+        self.more.as_ref()?.bits.as_deref()
+    }
+
+    /// Returns the changed bits for a snapshot of the store.
+    pub(crate) fn bits_image(&self) -> Option<Cow<'_, Bits>> {
+        self.bits().map(Cow::Borrowed)
+    }
+
+    /// Adds changed bits of a snapshot. `name` converts their dots into those of this store.
+    pub(crate) fn restore_bits(&mut self, bits: Option<Cow<'_, Bits>>, name: &impl Fn(Dot) -> Dot) {
+        if let Some(bits) = bits {
+            let mut bits = bits.into_owned();
+            bits.rename(name);
+            self.more.get_or_insert_default().bits = Some(Box::new(bits));
+        }
+    }
+}
+
+/// Returns the bytes of a string in a range, as far as there are any.
+fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
+    string.get(bytes.start..bytes.end.min(string.len())).unwrap_or_default()
+}
+
+const fn byte(at: u32) -> usize {
+    (at / 8) as usize
+}
+
+/// Returns a bit of a string. Everything after the string is 0.
+pub(crate) fn has(string: &[u8], at: u32) -> bool {
+    string.get(byte(at)).is_some_and(|byte| byte & 128 >> (at % 8) != 0)
+}
+
+/// Sets a bit of a string, which becomes as long as necessary.
+fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
+    if string.len() <= byte(at) {
+        string.resize(byte(at) + 1, 0);
+    }
+    let mask = 128 >> (at % 8);
+    if is_one {
+        string[byte(at)] |= mask;
+    } else {
+        string[byte(at)] &= !mask;
+    }
+}
+
+/// Notes a change, unless a later one of the same incarnation is noted.
+pub(crate) fn mark(marks: &mut Vec<Dot>, dot: Dot) {
+    match marks.iter_mut().find(|mark| mark.incarnation() == dot.incarnation()) {
+        Some(mark) => *mark = dot.max(*mark),
+        None => marks.push(dot),
+    }
+}

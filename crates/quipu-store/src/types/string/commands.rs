@@ -1,0 +1,311 @@
+//! Strings. A write replaces everything that its author had seen. Of concurrent writes the latest wins.
+
+#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
+
+pub(crate) mod bits;
+pub(crate) mod lcs;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use super::bits::Text;
+use super::value::LONGEST;
+use crate::keyspace::Content;
+use crate::protocol::{
+    Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, bulk_or_null, integer,
+    integer_of, is,
+};
+use crate::store::Store;
+use crate::types::Kind;
+use crate::types::counter::tally::Packed;
+use crate::types::hll::Shares;
+
+impl Store {
+    /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
+    fn string_or_sketch(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
+        match self.string(key) {
+            Err(_) if let Ok(Some(sketch)) = self.part::<Shares>(key) => {
+                Ok(Some(Cow::Owned(sketch.to_bytes())))
+            }
+            string => string,
+        }
+    }
+
+    /// Returns the string under a key, for readers of its length or of a part.
+    pub(crate) fn text(&self, key: &[u8]) -> Result<Option<Text<'_>>> {
+        Ok(self.of_kind(key, Kind::String)?.and_then(|content| content.text(&self.incarnations)))
+    }
+
+    /// Does the same, also for a `HyperLogLog`. A missing key has an empty string.
+    fn text_or_sketch(&self, key: &[u8]) -> Result<Text<'_>> {
+        match self.text(key) {
+            Ok(text) => Ok(text.unwrap_or_default()),
+            Err(_) => Ok(Text::Whole(self.string_or_sketch(key)?.unwrap_or_default())),
+        }
+    }
+
+    /// Writes the string under a key. The digits of a simple counter need no memory.
+    fn write_string(&self, key: &[u8], out: &mut dyn Output) -> Result {
+        match self.get(key) {
+            None => out.null(),
+            Some(Content::Tallies(tallies)) => {
+                // Each of them is below 2^39.
+                let sum: i64 = tallies.iter().map(Packed::total).sum();
+                out.bulk(itoa::Buffer::new().format(sum).as_bytes());
+            }
+            Some(_) => bulk_or_null(self.string_or_sketch(key)?.as_deref(), out),
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn get(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.write_string(arguments[0], out)
+}
+
+pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.array(arguments.len());
+    for key in arguments {
+        if out.is_full() {
+            break;
+        }
+        if store.write_string(key, out).is_err() {
+            out.null();
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn strlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.text_or_sketch(arguments[0])?.len(), out);
+    Ok(())
+}
+
+/// Options of `SET` and `GETEX`.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "one for each option")]
+struct Options<'a> {
+    if_missing: bool,
+    if_there: bool,
+    answers_old: bool,
+    keeps_expiry: bool,
+    persists: bool,
+    /// The time until the expiry, which is not parsed yet.
+    time: Option<(&'a [u8], Unit)>,
+}
+
+impl<'a> Options<'a> {
+    fn parse(options: &[&'a [u8]], command: &str) -> Result<Self> {
+        let mut parsed = Self::default();
+        let mut rest = options.iter();
+        while let Some(option) = rest.next() {
+            let is_set = command == "set";
+            match () {
+                () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
+                () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
+                () if is_set && is(option, "get") => parsed.answers_old = true,
+                () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
+                    parsed.keeps_expiry = true;
+                }
+                () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
+                () => {
+                    let unit = unit(option).ok_or(Failure::SYNTAX)?;
+                    let time = rest.next().ok_or(Failure::SYNTAX)?;
+                    if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists {
+                        return Err(Failure::SYNTAX);
+                    }
+                    parsed.time = Some((time, unit));
+                }
+            }
+        }
+        Ok(parsed)
+    }
+
+    fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
+        self.time.map(|(time, unit)| positive(time, unit, now, command)).transpose()
+    }
+}
+
+/// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
+pub(crate) fn is_claim(store: &Store, arguments: Arguments<'_>) -> bool {
+    let has = |arg| arguments.iter().skip(2).any(|option| is(option, arg));
+    arguments.len() > 2 && (has("nx") || has("xx") && store.is_claim(&store.name_of(arguments[0])))
+}
+
+fn unit(option: &[u8]) -> Option<Unit> {
+    let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
+    units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
+}
+
+/// Parses a time, which must be positive, and returns the expiry.
+fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
+    match integer(time)? {
+        ..=0 => Err(Failure::expire_time(command)),
+        time => unit.expiry(time, now, command),
+    }
+}
+
+pub(crate) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, value) = (arguments[0], arguments[1]);
+    if let [_, _] = arguments {
+        store.set(key, value);
+        out.status("OK");
+        return Ok(());
+    }
+    let options = Options::parse(&arguments[2..], "set")?;
+    let expiry = options.expiry(store.now(), "set")?;
+    let is_there = store.get(key).is_some();
+    let old = if options.answers_old { store.string_or_sketch(key)?.map(Cow::into_owned) } else { None };
+    let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
+    if allowed {
+        store.refresh(key);
+        if options.if_missing || options.if_there && store.is_claim(key) {
+            store.claim(key, value, options.keeps_expiry);
+        } else {
+            store.write(key, value, options.keeps_expiry);
+        }
+        if let Some(expiry) = expiry {
+            store.expire_at(key, expiry);
+        }
+    }
+    match (options.answers_old, allowed) {
+        (true, _) => bulk_or_null(old.as_deref(), out),
+        (false, true) => out.status("OK"),
+        (false, false) => out.null(),
+    }
+    Ok(())
+}
+
+pub(crate) fn setnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_there = store.get(arguments[0]).is_some();
+    if !is_there {
+        store.refresh(arguments[0]);
+        store.claim(arguments[0], arguments[1], false);
+    }
+    out.integer(i64::from(!is_there));
+    Ok(())
+}
+
+pub(crate) fn setex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_for(store, arguments, SECONDS, "setex", out)
+}
+
+pub(crate) fn psetex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_for(store, arguments, MILLIS, "psetex", out)
+}
+
+fn set_for(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    unit: Unit,
+    command: &str,
+    out: &mut dyn Output,
+) -> Result {
+    let expiry = positive(arguments[1], unit, store.now(), command)?;
+    store.set(arguments[0], arguments[2]);
+    store.expire_at(arguments[0], expiry);
+    out.status("OK");
+    Ok(())
+}
+
+pub(crate) fn getset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
+    store.set(arguments[0], arguments[1]);
+    bulk_or_null(old.as_deref(), out);
+    Ok(())
+}
+
+pub(crate) fn getdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
+    if old.is_some() {
+        store.clear(arguments[0]);
+    }
+    bulk_or_null(old.as_deref(), out);
+    Ok(())
+}
+
+pub(crate) fn getex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let options = Options::parse(&arguments[1..], "getex")?;
+    let value = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
+    if value.is_some() {
+        if let Some(expiry) = options.expiry(store.now(), "getex")? {
+            store.expire_at(arguments[0], expiry);
+        } else if options.persists {
+            store.persist(arguments[0]);
+        }
+    }
+    bulk_or_null(value.as_deref(), out);
+    Ok(())
+}
+
+pub(crate) fn mset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    write_all(store, arguments, "mset")?;
+    out.status("OK");
+    Ok(())
+}
+
+pub(crate) fn msetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if !arguments.len().is_multiple_of(2) {
+        return Err(Failure::wrong_number("msetnx"));
+    }
+    let free = arguments.iter().step_by(2).all(|key| store.get(key).is_none());
+    if free {
+        for [key, value] in arguments.as_chunks::<2>().0 {
+            store.refresh(key);
+            store.claim(key, value, false);
+        }
+    }
+    out.integer(i64::from(free));
+    Ok(())
+}
+
+fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result {
+    let (pairs, []) = arguments.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
+    for [key, value] in pairs {
+        store.set(key, value);
+    }
+    Ok(())
+}
+
+pub(crate) fn append(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
+    if length + arguments[1].len() > LONGEST {
+        return Err(Failure::TOO_LONG);
+    }
+    integer_of(store.write_part(arguments[0], length, arguments[1]), out);
+    Ok(())
+}
+
+pub(crate) fn setrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let offset = integer(arguments[1])?;
+    let offset = usize::try_from(offset).map_err(|_| Failure::new("ERR offset is out of range"))?;
+    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
+    if arguments[2].is_empty() {
+        integer_of(length, out);
+        return Ok(());
+    }
+    offset.checked_add(arguments[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
+    integer_of(store.write_part(arguments[0], offset, arguments[2]), out);
+    Ok(())
+}
+
+pub(crate) fn getrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (start, end) = (integer(arguments[1])?, integer(arguments[2])?);
+    let text = store.text_or_sketch(arguments[0])?;
+    out.bulk(&text.get(part(text.len(), start, end)));
+    Ok(())
+}
+
+/// Returns the bytes from `start` to `end`, inclusive. Negative positions count from the end.
+fn part(length: usize, start: i64, end: i64) -> Range<usize> {
+    let length = i64::try_from(length).unwrap_or(i64::MAX);
+    if start < 0 && end < 0 && start > end {
+        return 0..0;
+    }
+    let cell = |index: i64| if index < 0 { (length + index).max(0) } else { index };
+    let (start, end) = (cell(start), cell(end).min(length - 1));
+    match (usize::try_from(start), usize::try_from(end)) {
+        (Ok(start), Ok(end)) if start <= end => start..end + 1,
+        _ => 0..0,
+    }
+}

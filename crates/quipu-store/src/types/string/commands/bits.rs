@@ -1,0 +1,364 @@
+//! The bits of strings. `SETBIT` changes a bit so that sites can do that at the same time. `BITFIELD` and `BITOP` write strings.
+
+use std::ops::Range;
+
+use crate::format::BITS;
+use crate::keyspace::Content;
+use crate::ordered;
+use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::store::Store;
+use crate::types::Kind;
+use crate::types::string::bits::has;
+use crate::types::string::value::LONGEST;
+
+/// Number of bytes that `BITPOS` reads at a time.
+const SEARCHED: usize = 4096;
+
+/// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
+const MAX_GAP: usize = 1024;
+
+/// Parses the position of a bit.
+fn position(text: &[u8]) -> Result<u32> {
+    let position = integer(text).ok().and_then(|at| u32::try_from(at).ok());
+    position.ok_or(Failure::new("ERR bit offset is not an integer or out of range"))
+}
+
+/// Returns a bit of a string, and the length of the string in bytes.
+fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
+    let object = store.of_kind(key, Kind::String)?.and_then(Content::object);
+    if let Some(found) = object.and_then(|object| object.scalar.bit(at, &store.incarnations)) {
+        return Ok(found);
+    }
+    let string = store.string(key)?.unwrap_or_default();
+    Ok((has(&string, at), string.len()))
+}
+
+pub(crate) fn setbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let at = position(arguments[1])?;
+    let is_one = match integer(arguments[2]) {
+        Ok(0) => false,
+        Ok(1) => true,
+        _ => return Err(Failure::new("ERR bit is not an integer or out of range")),
+    };
+    if store.format() < BITS {
+        return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no bitmaps"));
+    }
+    let (old, length) = bit_of(store, arguments[0], at)?;
+    store.set_bit(arguments[0], at, is_one, (old, length));
+    out.integer(old.into());
+    Ok(())
+}
+
+pub(crate) fn getbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let at = position(arguments[1])?;
+    out.integer(bit_of(store, arguments[0], at)?.0.into());
+    Ok(())
+}
+
+/// Returns the bits between two ends, which count from the end of the string if they are negative. A unit is a byte or a bit.
+fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<usize>> {
+    let width = match unit {
+        [] => 8,
+        [unit] if is(unit, "byte") => 8,
+        [unit] if is(unit, "bit") => 1,
+        _ => return Err(Failure::SYNTAX),
+    };
+    let total = i64::try_from(length * 8 / width).unwrap_or(i64::MAX);
+    let place = |at: i64| if at < 0 { (at + total).max(0) } else { at };
+    let (start, end) = (place(start).min(total), place(end).saturating_add(1).min(total));
+    let bits = |at: i64| usize::try_from(at).unwrap_or(0) * width;
+    Ok(bits(start)..bits(end).max(bits(start)))
+}
+
+pub(crate) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(string) = store.text(arguments[0])? else {
+        out.integer(0);
+        return Ok(());
+    };
+    let bits = match &arguments[1..] {
+        [] => 0..8 * string.len(),
+        [start, end, unit @ ..] if unit.len() <= 1 => {
+            let ends = [integer(start)?, integer(end)?];
+            if ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1] {
+                0..0
+            } else {
+                range(ends, unit, string.len())?
+            }
+        }
+        _ => return Err(Failure::SYNTAX),
+    };
+    let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
+    let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
+    // The first and the last byte can have bits outside of the range.
+    let before = bytes.first().map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
+    let after = bytes.last().filter(|_| bits.end % 8 > 0);
+    let after = after.map_or(0, |byte| (byte & 0xff >> (bits.end % 8)).count_ones());
+    out.integer((all - u64::from(before + after)).cast_signed());
+    Ok(())
+}
+
+pub(crate) fn bitpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_one = match integer(arguments[1])? {
+        0 => false,
+        1 => true,
+        _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
+    };
+    let Some(string) = store.text(arguments[0])? else {
+        out.integer(if is_one { -1 } else { 0 });
+        return Ok(());
+    };
+    let (bits, has_end) = match &arguments[2..] {
+        [] => (0..8 * string.len(), false),
+        [start] => (range([integer(start)?, -1], &[], string.len())?, false),
+        [start, end, unit @ ..] => {
+            let start = integer(start)?;
+            if unit.len() > 1 || unit.iter().any(|unit| !is(unit, "bit") && !is(unit, "byte")) {
+                return Err(Failure::SYNTAX);
+            }
+            (range([start, integer(end)?], unit, string.len())?, true)
+        }
+    };
+    let found = (bits.start / 8..bits.end.div_ceil(8)).step_by(SEARCHED).find_map(|from| {
+        let (part, before) = (string.get(from..bits.end.div_ceil(8).min(from + SEARCHED)), 8 * from);
+        let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
+        find(&part, &bits, is_one).map(|at| before + at)
+    });
+    // The string goes on with zeros, unless the client has named its end.
+    let found = found.or_else(|| (!is_one && !has_end && !bits.is_empty()).then_some(bits.end));
+    out.integer(found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1));
+    Ok(())
+}
+
+/// Returns the first bit of a range that has this value.
+fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
+    let other = if is_one { 0 } else { 0xff };
+    let (mut at, end) = (bits.start / 8, bits.end.div_ceil(8));
+    while at < end {
+        at += string[at..end].iter().position(|byte| *byte != other)?;
+        let mut byte = string[at] ^ other;
+        // The first and the last byte can have bits outside of the range.
+        byte &= if at == bits.start / 8 { 0xff >> (bits.start % 8) } else { 0xff };
+        byte &= if at == bits.end / 8 { !(0xff >> (bits.end % 8)) } else { 0xff };
+        if byte != 0 {
+            return Some(8 * at + byte.leading_zeros() as usize);
+        }
+        at += 1;
+    }
+    None
+}
+
+pub(crate) fn bitop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [operation, target, keys @ ..] = arguments else { return Err(Failure::SYNTAX) };
+    let result = joined(store, operation, keys)?;
+    if !result.is_empty() {
+        store.set(target, &result);
+    } else if store.get(target).is_some() {
+        store.clear(target);
+    }
+    integer_of(result.len(), out);
+    Ok(())
+}
+
+/// Returns the result of an operation on several strings. Short ones go on with zeros.
+fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
+    let join: fn(u8, u8) -> u8 = match () {
+        () if is(operation, "and") => |one, other| one & other,
+        () if is(operation, "or") => |one, other| one | other,
+        () if is(operation, "xor") => |one, other| one ^ other,
+        () if is(operation, "not") && keys.len() == 1 => |_, _| 0,
+        () if is(operation, "not") => {
+            return Err(Failure::new("ERR BITOP NOT must be called with a single source key."));
+        }
+        () => return Err(Failure::SYNTAX),
+    };
+    let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
+    if is(operation, "not") {
+        result = result.into_iter().map(|byte| !byte).collect();
+    }
+    // A string with changed bits is built when it is read, so only one is held at a time.
+    for key in &keys[1..] {
+        let string = store.string(key)?.unwrap_or_default();
+        result.resize(result.len().max(string.len()), 0);
+        result.iter_mut().zip(&*string).for_each(|(byte, other)| *byte = join(*byte, *other));
+        if is(operation, "and") {
+            result[string.len()..].fill(0);
+        }
+    }
+    Ok(result)
+}
+
+/// The behaviour of `BITFIELD` if a number does not fit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Overflow {
+    Wrap,
+    Saturate,
+    Fail,
+}
+
+#[derive(Clone, Copy)]
+enum Action {
+    Get,
+    Set(i64),
+    Add(i64),
+}
+
+/// An operation of `BITFIELD` on one number.
+struct Field {
+    action: Action,
+    overflow: Overflow,
+    is_signed: bool,
+    /// The number's bits.
+    bits: Range<usize>,
+}
+
+impl Field {
+    /// Parses an operation without its name.
+    fn parse(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<Self> {
+        let (is_signed, width) = match args[0].split_first() {
+            Some((b'i', width)) => (true, integer(width).ok().filter(|width| (1..=64).contains(width))),
+            Some((b'u', width)) => (false, integer(width).ok().filter(|width| (1..=63).contains(width))),
+            _ => (false, None),
+        };
+        let width = width.ok_or(Failure::new(
+            "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
+        ))?;
+        let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
+        let from = integer(text).ok().and_then(|at| usize::try_from(at.checked_mul(factor)?).ok());
+        let from = from
+            .filter(|from| from / 8 < LONGEST)
+            .ok_or(Failure::new("ERR bit offset is not an integer or out of range"))?;
+        let action = match args.get(2) {
+            None => Action::Get,
+            Some(value) if is(name, "set") => Action::Set(integer(value)?),
+            Some(value) => Action::Add(integer(value)?),
+        };
+        Ok(Self { action, overflow, is_signed, bits: from..from + usize::try_from(width).unwrap_or(0) })
+    }
+
+    /// Returns the numbers that fit.
+    fn fitting(&self) -> (i128, i128) {
+        let size = 1_i128 << self.bits.len();
+        if self.is_signed { (-size / 2, size / 2 - 1) } else { (0, size - 1) }
+    }
+
+    /// Returns the number in a part of the string that begins with the byte `from`. Everything after the part is 0.
+    fn read(&self, part: &[u8], from: usize) -> i128 {
+        let bits = self.bits.clone().map(|at| at - 8 * from);
+        let bit = |at: usize| part.get(at / 8).map_or(0, |byte| byte >> (7 - at % 8) & 1);
+        let number = bits.fold(0_i128, |number, at| number << 1 | i128::from(bit(at)));
+        if self.is_signed && number > self.fitting().1 { number - (1 << self.bits.len()) } else { number }
+    }
+
+    fn write(&self, part: &mut [u8], from: usize, number: i128) {
+        for (place, at) in self.bits.clone().rev().map(|at| at - 8 * from).enumerate() {
+            let mask = 128 >> (at % 8);
+            part[at / 8] = if number >> place & 1 == 1 { part[at / 8] | mask } else { part[at / 8] & !mask };
+        }
+    }
+
+    /// Does the operation, and returns its reply.
+    fn run(&self, part: &mut [u8], from: usize) -> Option<i64> {
+        let old = self.read(part, from);
+        let wanted = match self.action {
+            Action::Get => return i64::try_from(old).ok(),
+            Action::Set(value) if self.is_signed => value.into(),
+            // Redis reads a negative number as a large one.
+            Action::Set(value) => value.cast_unsigned().into(),
+            Action::Add(by) => old + i128::from(by),
+        };
+        let (least, max) = self.fitting();
+        let new = match self.overflow {
+            _ if (least..=max).contains(&wanted) => wanted,
+            Overflow::Wrap => wanted,
+            Overflow::Saturate => wanted.clamp(least, max),
+            Overflow::Fail => return None,
+        };
+        self.write(part, from, new);
+        let shown = if matches!(self.action, Action::Set(_)) { old } else { self.read(part, from) };
+        i64::try_from(shown).ok()
+    }
+}
+
+fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
+    let (mut fields, mut overflow) = (Vec::new(), Overflow::Wrap);
+    while let Some((name, rest)) = args.split_first() {
+        let used = match rest {
+            [_, _, ..] if is(name, "get") => 2,
+            [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
+            [kind, ..] if is(name, "overflow") => {
+                overflow = match () {
+                    () if is(kind, "wrap") => Overflow::Wrap,
+                    () if is(kind, "sat") => Overflow::Saturate,
+                    () if is(kind, "fail") => Overflow::Fail,
+                    () => return Err(Failure::new("ERR Invalid OVERFLOW type specified")),
+                };
+                args = &rest[1..];
+                continue;
+            }
+            _ => return Err(Failure::SYNTAX),
+        };
+        fields.push(Field::parse(name, &rest[..used], overflow)?);
+        args = &rest[used..];
+    }
+    Ok(fields)
+}
+
+pub(crate) fn bitfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let fields = fields(&arguments[1..])?;
+    store.text(arguments[0])?;
+    let mut replies = vec![None; fields.len()];
+    let mut order: Vec<_> = fields.iter().enumerate().collect();
+    ordered::sort_by_key(&mut order, |(_, field)| field.bits.start);
+    for near in order.chunk_by_mut(|(_, one), (_, next)| next.bits.start / 8 - one.bits.start / 8 <= MAX_GAP)
+    {
+        ordered::sort_by_key(near, |(index, _)| *index);
+        run_fields(store, arguments[0], near, &mut replies)?;
+    }
+    out.array(replies.len());
+    for reply in replies {
+        match reply {
+            Some(number) => out.integer(number),
+            None => out.null(),
+        }
+    }
+    Ok(())
+}
+
+/// Runs operations on numbers that are near each other. Each comes with the index of its reply.
+fn run_fields(
+    store: &mut Store,
+    key: &[u8],
+    near: &[(usize, &Field)],
+    replies: &mut [Option<i64>],
+) -> Result {
+    let fields = || near.iter().map(|(_, field)| *field);
+    let is_written = |field: &&Field| !matches!(field.action, Action::Get);
+    let written = fields().filter(is_written).map(|field| field.bits.end.div_ceil(8)).max();
+    // The part of the string with all numbers that are written, or not behind its end.
+    let from = fields().map(|field| field.bits.start / 8).min().unwrap_or(0);
+    let read = fields().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
+    let (mut part, length) = {
+        let string = store.text(key)?.unwrap_or_default();
+        (string.get(from..read).into_owned(), string.len())
+    };
+    part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
+    let before = part.clone();
+    for (index, field) in near {
+        replies[*index] = field.run(&mut part, from);
+    }
+    let differs = |at: &usize| part[*at] != before[*at];
+    let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
+    // The string grows even if a number did not fit.
+    if let Some(end) = last.max(written.filter(|end| *end > length)) {
+        let first = (0..part.len()).find(differs).map_or(end - 1, |at| from + at);
+        store.write_part(key, first, &part[first - from..end - from]);
+    }
+    Ok(())
+}
+
+pub(crate) fn bitfield_ro(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if fields(&arguments[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
+        return Err(Failure::new("ERR BITFIELD_RO only supports the GET subcommand"));
+    }
+    bitfield(store, arguments, out)
+}

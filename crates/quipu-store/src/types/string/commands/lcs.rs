@@ -1,0 +1,111 @@
+//! `LCS`: the longest text whose bytes are in two strings, in the same order.
+
+use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::store::Store;
+use crate::types::string::value::LONGEST;
+
+/// The common bytes, and the places at which several of them are together.
+struct Common {
+    text: Vec<u8>,
+    /// The places in both strings and the length of each match, the last match first.
+    matches: Vec<([usize; 2], usize)>,
+}
+
+pub(crate) fn lcs(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let string = |key| {
+        let string = store.string(key);
+        string.map_err(|_| Failure::new("ERR The specified keys must contain string values"))
+    };
+    let [one, other] = [string(arguments[0])?, string(arguments[1])?].map(Option::unwrap_or_default);
+    let (mut only_length, mut with_matches, mut with_lengths, mut least) = (false, false, false, 0);
+    let mut options = &arguments[2..];
+    while let Some((option, mut rest)) = options.split_first() {
+        match () {
+            () if is(option, "len") => only_length = true,
+            () if is(option, "idx") => with_matches = true,
+            () if is(option, "withmatchlen") => with_lengths = true,
+            () if is(option, "minmatchlen") && !rest.is_empty() => {
+                least = usize::try_from(integer(rest[0])?).unwrap_or(0);
+                rest = &rest[1..];
+            }
+            () => return Err(Failure::SYNTAX),
+        }
+        options = rest;
+    }
+    if only_length && with_matches {
+        return Err(Failure::new("ERR If you want both the length and indexes, please just use IDX."));
+    }
+    if (one.len() + 1).saturating_mul(other.len() + 1) > LONGEST / 4 {
+        return Err(Failure::new(
+            "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
+        ));
+    }
+    let mut common = Common::of(&one, &other);
+    if with_matches {
+        common.matches.retain(|(_, length)| *length >= least);
+        common.write_matches(with_lengths, out);
+    } else if only_length {
+        integer_of(common.text.len(), out);
+    } else {
+        out.bulk(&common.text);
+    }
+    Ok(())
+}
+
+impl Common {
+    /// Finds the text with a table of all pairs of places. Of several longest ones, this is the one that Redis finds.
+    fn of(one: &[u8], other: &[u8]) -> Self {
+        let width = other.len();
+        // A bit for each pair: whether the text continues before the byte of `one`.
+        let mut bits = vec![0_u64; (one.len() * width).div_ceil(64)];
+        // The lengths for the bytes of `one` so far, and each beginning of `other`.
+        let mut lengths = vec![0_u32; width + 1];
+        for (i, byte) in one.iter().enumerate() {
+            let mut before = 0;
+            for (j, same) in other.iter().enumerate() {
+                let (above, left) = (lengths[j + 1], lengths[j]);
+                lengths[j + 1] = if byte == same { before + 1 } else { above.max(left) };
+                bits[(i * width + j) / 64] |= u64::from(above > left) << ((i * width + j) % 64);
+                before = above;
+            }
+        }
+        let (mut i, mut j, mut continues) = (one.len(), width, false);
+        let mut common = Self { text: Vec::new(), matches: Vec::new() };
+        while i > 0 && j > 0 {
+            let at = (i - 1) * width + j - 1;
+            let is_same = one[i - 1] == other[j - 1];
+            if is_same {
+                (i, j) = (i - 1, j - 1);
+                common.text.push(one[i]);
+                let length = if continues { common.matches.pop().map_or(0, |(_, length)| length) } else { 0 };
+                common.matches.push(([i, j], length + 1));
+            } else if bits[at / 64] >> (at % 64) & 1 == 1 {
+                i -= 1;
+            } else {
+                j -= 1;
+            }
+            continues = is_same;
+        }
+        common.text.reverse();
+        common
+    }
+
+    fn write_matches(&self, with_lengths: bool, out: &mut dyn Output) {
+        out.map(2);
+        out.bulk(b"matches");
+        out.array(self.matches.len());
+        for (places, length) in &self.matches {
+            out.array(2 + usize::from(with_lengths));
+            for place in places {
+                out.array(2);
+                integer_of(*place, out);
+                integer_of(place + length - 1, out);
+            }
+            if with_lengths {
+                integer_of(*length, out);
+            }
+        }
+        out.bulk(b"len");
+        integer_of(self.text.len(), out);
+    }
+}

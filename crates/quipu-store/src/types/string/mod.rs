@@ -1,0 +1,501 @@
+//! The content of a string key or a hash field: a written value, and increments of a counter on top of it.
+//!
+//! `SET` writes and `INCRBY` increments. A write replaces everything that its author had seen, including increments. Concurrent
+//! writes are kept until a later write has seen them, and readers see the latest by clock. The increments of all sites add
+//! up, on top of the written value if that is a number:
+//!
+//! ```text
+//! value 10          SET 100 here, INCRBY 5 there        105 everywhere
+//! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
+//! ```
+//!
+//! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A clearing command removes a
+//! prefix of each entry, which is everything that its author had seen, and records the sum of the prefix. Of two
+//! concurrent prefixes the longer one counts, so nothing is subtracted twice. An entry that is removed entirely is
+//! dropped. If a concurrent increment arrives later, its increment tells which part of the sum was removed.
+//!
+//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of its earlier incarnations into
+//! one sum, once all members have them. A clearing command removes the sum if its author had seen the latest of these
+//! increments, because that one had seen all others. Otherwise the sum stays, even if the author had seen some of the increments.
+//! That can only happen to sites which were no members, or had lost data.
+//!
+//! *Patches.* `APPEND` and `SETRANGE` write a new value as well, but their frames have only the difference to the one that
+//! the author had read. A concurrent write may have replaced that one here. The new value is then *missing*, and readers
+//! see the previous one, until a site that has the new one writes it out. Nothing is kept for patches that may still come:
+//! a site that returns after a long time could patch any value that it passes on its way to the newest.
+
+mod bits;
+pub(crate) mod commands;
+mod merge;
+mod packed;
+mod parts;
+mod score;
+mod shown;
+pub(crate) mod value;
+mod writes;
+
+use serde::{Deserialize, Deserializer, Serialize};
+use smallvec::SmallVec;
+
+use super::change::SeenSum;
+use super::counter::tally::{Packed, Tally};
+use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::number::Number;
+pub(crate) use bits::{Bits, Digit, Text, mark};
+use parts::sort;
+pub(crate) use score::{Rule, Written, score_in};
+pub(crate) use shown::Shown;
+use value::{State, Value, Write};
+
+/// Approximate size of a write without its value, or of one incarnation's increments, in a snapshot of the store, in bytes.
+const PART: usize = 32;
+
+/// A written value, or the increments of a counter, or both.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scalar {
+    write: Option<Write>,
+    more: Option<Box<More>>,
+}
+
+/// The parts that few scalars have: increments, and writes concurrent with the first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct More {
+    writes: Vec<Write>,
+    #[serde(deserialize_with = "increments")]
+    increments: SmallVec<[Increments; 1]>,
+    folded: Vec<Folded>,
+    /// Bits that `SETBIT` has changed. Snapshots contain them separately.
+    #[serde(skip)]
+    bits: Option<Box<Bits>>,
+}
+
+/// The increments of several ended incarnations of one site.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Folded {
+    /// The latest of these increments.
+    last: Dot,
+    total: Number,
+}
+
+/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
+fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SmallVec<[Increments; 1]>, D::Error> {
+    Vec::deserialize(deserializer).map(|increments| increments.into_iter().collect())
+}
+
+/// The increments of one incarnation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Increments {
+    /// Number of the first increment of the entry.
+    pub(crate) first: u64,
+    /// The last increment.
+    pub(crate) last: Dot,
+    /// The sum of all increments of the entry.
+    pub(crate) total: Number,
+    /// The removed prefix: the number up to which it reaches, and its sum.
+    removed: (u64, Number),
+}
+
+/// The sums of a counter's writers.
+pub(crate) type Tallies = SmallVec<[Packed; 4]>;
+
+impl From<Tally> for Increments {
+    fn from(Tally { first, last, total }: Tally) -> Self {
+        Self::new(first, last, Number::from(total))
+    }
+}
+
+impl Increments {
+    /// Returns the same as a tally, if the sum is an integer.
+    fn tally(&self) -> Option<Tally> {
+        Some(Tally { first: self.first, last: self.last, total: self.total.as_integer()? })
+    }
+
+    const fn new(first: u64, last: Dot, total: Number) -> Self {
+        Self { first, last, total, removed: (0, Number::ZERO) }
+    }
+
+    /// True if some increment is not removed.
+    const fn is_alive(&self) -> bool {
+        self.last.number() > self.removed.0
+    }
+
+    /// Returns true if the incarnation's next increment, with this sum and increment, does not add to the entry. A key that has expired
+    /// begins anew, and the older increments can still be there for other sites.
+    fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
+        self.last.number() < mark || total == by && self.total != Number::ZERO
+    }
+
+    /// The sum of the increments that are not removed.
+    pub(crate) fn remaining(&self) -> Number {
+        self.total.minus(&self.removed.1)
+    }
+}
+
+impl Scalar {
+    /// Creates a scalar from the compact form of a counter.
+    pub(crate) fn of_tallies(tallies: &[Packed]) -> Self {
+        let (folded, increments): (Tallies, Tallies) = tallies.iter().copied().partition(Packed::is_folded);
+        let folded = folded.iter().map(|sum| Folded { last: sum.last(), total: sum.total().into() });
+        let increments = increments.iter().map(|tally| tally.tally().into());
+        let more = More { increments: increments.collect(), folded: folded.collect(), ..More::default() };
+        Self { write: None, more: Some(Box::new(more)) }
+    }
+
+    /// Returns the compact form of a counter. Returns `None` if there is anything else, such as a removed prefix.
+    pub(crate) fn tallies(&self) -> Option<Tallies> {
+        let (None, Some(More { writes, increments, folded, bits: None })) =
+            (&self.write, self.more.as_deref())
+        else {
+            return None;
+        };
+        let is_twice =
+            increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
+        if !writes.is_empty() || is_twice || increments.iter().any(|increments| increments.removed.0 > 0) {
+            return None;
+        }
+        let folded = folded.iter().map(|sum| Packed::folded(sum.last, sum.total.as_integer()?));
+        let tallies = increments.iter().map(|increments| Packed::new(increments.tally()?)).chain(folded);
+        tallies.collect::<Option<Tallies>>().filter(|tallies| !tallies.is_empty())
+    }
+
+    /// True if there is a value to show.
+    #[inline]
+    pub(crate) fn is_alive(&self) -> bool {
+        let has_bits = || self.bits().is_some_and(Bits::is_alive);
+        self.only_write().is_some() || self.has_sums() || self.present().next().is_some() || has_bits()
+    }
+
+    /// Reads the first byte of the written value.
+    #[inline]
+    pub(crate) fn touch(&self) -> u64 {
+        self.write.as_ref().and_then(|write| write.value.bytes().first()).map_or(0, |byte| (*byte).into())
+    }
+
+    /// Returns true if there is nothing.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.write.is_none() && self.more.is_none()
+    }
+
+    /// Returns the approximate size of a snapshot, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
+        values + PART * (self.increments().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
+    }
+
+    /// Returns true if there are increments of a counter.
+    pub(crate) fn has_sums(&self) -> bool {
+        !self.increments().is_empty() || !self.folded().is_empty()
+    }
+
+    /// Replaces everything that the author had seen with a value.
+    pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
+        self.clear(author, seen);
+        self.insert(Write { dot: author.dot, at, value: Value::Whole(value.into()) });
+    }
+
+    /// Does the same with a value that begins as that of the write `base`, or empty, and then has these bytes from `from` on.
+    pub(crate) fn patch(
+        &mut self,
+        author: &Author<'_>,
+        at: u64,
+        base: Option<Dot>,
+        (from, bytes): (usize, &[u8]),
+        seen: &[SeenSum],
+    ) {
+        let value = match (self.take(author.dot), base) {
+            // A snapshot already had the result.
+            (Some(known), _) if !known.value.is_missing() => known.value,
+            (_, None) => Value::Whole(Box::default()).patched(from, bytes),
+            (_, Some(base)) => {
+                let base = self.take(base).map_or_else(Value::missing, |write| write.value);
+                base.patched(from, bytes)
+            }
+        };
+        // Readers would otherwise find nothing until the value arrives, and write on top of that.
+        let kept =
+            if value.is_missing() { self.take_all(|write| is_seen(author, write)) } else { Vec::new() };
+        self.clear(author, seen);
+        self.insert(Write { dot: author.dot, at, value });
+        for write in kept.into_iter().filter(|write| !write.value.is_missing()) {
+            self.insert(Write { value: write.value.replaced(), ..write });
+        }
+    }
+
+    /// Sets the value of a write, if it is missing.
+    pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
+        if let Some(write) = self.take(dot) {
+            self.insert(Write { value: write.value.stated(value), ..write });
+            self.drop_replaced();
+        }
+    }
+
+    /// Sets the value of a write, if it is missing. No frame has the value.
+    pub(crate) fn supply(&mut self, dot: Dot, value: Vec<u8>) {
+        let mut writes = self.write.iter_mut().chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
+        if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
+            write.value = Value::Other(Box::new((State::Patched, value)));
+            self.drop_replaced();
+        }
+    }
+
+    fn insert(&mut self, write: Write) {
+        if self.write.is_none() {
+            self.write = Some(write);
+        } else {
+            self.more.get_or_insert_default().writes.push(write);
+        }
+    }
+
+    /// Takes a write out.
+    fn take(&mut self, dot: Dot) -> Option<Write> {
+        self.take_all(|write| write.dot == dot).pop()
+    }
+
+    fn take_all(&mut self, is_wanted: impl Fn(&Write) -> bool) -> Vec<Write> {
+        let mut taken: Vec<Write> = self.write.take_if(|write| is_wanted(write)).into_iter().collect();
+        if let Some(more) = &mut self.more {
+            taken.extend(more.writes.extract_if(.., |write| is_wanted(write)));
+            self.write = self.write.take().or_else(|| more.writes.pop());
+        }
+        taken
+    }
+
+    /// Drops replaced values once no value is missing.
+    fn drop_replaced(&mut self) {
+        if self.writes().any(is_replaced) && self.missing().next().is_none() {
+            self.take_all(is_replaced);
+            self.tidy();
+        }
+    }
+
+    /// Removes everything that the author had seen. `seen` lists the increments of other incarnations among it.
+    pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
+        self.write.take_if(|write| is_seen(author, write));
+        let Some(more) = &mut self.more else { return };
+        more.writes.retain(|write| !is_seen(author, write));
+        more.increments.retain(|increments| increments.last.incarnation() != author.dot.incarnation());
+        more.folded.retain(|folded| !author.has_seen(folded.last));
+        more.remove(author, seen);
+        if self.write.is_none() {
+            self.write = more.writes.pop();
+        }
+        if let Some(bits) = &mut more.bits {
+            bits.clear(author);
+            let writes = || self.write.iter().chain(&more.writes);
+            bits.keep_zeros(|dot| writes().any(|write| write.dot == dot));
+        }
+        self.tidy();
+        self.drop_replaced();
+    }
+
+    /// Replaces increments of the author's site by their sum, unless they were removed meanwhile.
+    pub(crate) fn fold(
+        &mut self,
+        author: &Author<'_>,
+        new: (Dot, Number),
+        seen: &[SeenSum],
+        is_of_site: impl Fn(Dot) -> bool,
+    ) {
+        let more = self.more.get_or_insert_default();
+        let (last, mut total) = new;
+        let same = more.folded.iter().find(|folded| folded.last == last);
+        let mut increments =
+            more.increments.iter().filter(|increments| increments.last.incarnation() == last.incarnation());
+        let is_alive = same.is_some() || increments.any(|increments| increments.removed.0 < last.number());
+        if let Some(same) = same {
+            // Two snapshots of the site have done this. All sites must choose the same sum.
+            total = total.min(same.total.clone());
+        }
+        more.remove(author, seen);
+        more.folded.retain(|folded| !(author.has_seen(folded.last) && is_of_site(folded.last)));
+        if is_alive {
+            more.folded.push(Folded { last, total });
+        }
+        self.tidy();
+    }
+
+    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is the increment since the
+    /// previous increment. If the entry has no increment after `mark`, the author begins a new one.
+    pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
+        let increments = &mut self.more.get_or_insert_default().increments;
+        let latest =
+            increments.iter_mut().rfind(|increments| increments.last.incarnation() == dot.incarnation());
+        match latest {
+            Some(entry) if entry.last.number() > dot.number() => {}
+            Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
+                (entry.last, entry.total) = (dot, total);
+            }
+            _ => {
+                let mut entry = Increments::new(dot.number(), dot, total);
+                if entry.total != *by {
+                    // All earlier increments were removed.
+                    entry.removed = (dot.number() - 1, entry.total.minus(by));
+                }
+                increments.push(entry);
+                sort(increments);
+            }
+        }
+    }
+
+    /// Numbers the incarnation's pending increments, and returns the sum of its entry. Returns `None` if nothing is pending.
+    pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
+        let increments = &mut self.more.as_mut()?.increments;
+        let pending = Dot::new(dot.incarnation(), Dot::PENDING);
+        let entry = increments.iter_mut().find(|increments| increments.last == pending)?;
+        entry.last = dot;
+        entry.first = entry.first.min(dot.number());
+        Some(entry.total.clone())
+    }
+
+    /// Returns the latest entry of an incarnation.
+    pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
+        self.increments().iter().rfind(|increments| increments.last.incarnation() == incarnation)
+    }
+
+    /// Returns the increments of other incarnations that a clearing command of `incarnation` removes, the latest first.
+    pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
+        let others = self
+            .increments()
+            .iter()
+            .rev()
+            .filter(move |increments| increments.last.incarnation() != incarnation);
+        others.map(|increments| SeenSum {
+            incarnation: increments.last.incarnation(),
+            total: increments.total.clone(),
+        })
+    }
+
+    /// Returns the last increment and the remaining sum of each entry and of each folded sum.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
+        let folded = self.folded().iter().map(|folded| (folded.last, folded.total.clone()));
+        self.increments().iter().map(|increments| (increments.last, increments.remaining())).chain(folded)
+    }
+
+    /// Returns the number of the first increment of the sum that contains an increment, if that is not removed.
+    pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
+        let mut increments =
+            self.increments().iter().filter(|increments| increments.last.incarnation() == dot.incarnation());
+        let has_it = |increments: &&Increments| {
+            (increments.first..=increments.last.number()).contains(&dot.number())
+                && increments.removed.0 < dot.number()
+        };
+        increments.find(has_it).map(|increments| increments.first)
+    }
+
+    /// Returns true if some increment is not folded.
+    pub(crate) fn has_increments(&self) -> bool {
+        !self.increments().is_empty()
+    }
+
+    fn increments(&self) -> &[Increments] {
+        self.more.as_ref().map_or(&[], |more| &more.increments)
+    }
+
+    fn folded(&self) -> &[Folded] {
+        self.more.as_ref().map_or(&[], |more| &more.folded)
+    }
+
+    fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.write.iter().chain(self.more.iter().flat_map(|more| &more.writes))
+    }
+
+    /// Returns the writes whose value this store has.
+    fn present(&self) -> impl Iterator<Item = &Write> {
+        self.writes().filter(|write| !write.value.is_missing())
+    }
+
+    /// Returns the written value, if there is nothing else. Most strings are like that.
+    #[inline]
+    fn only_write(&self) -> Option<&Write> {
+        if self.more.is_none() { self.write.as_ref().filter(|write| !write.value.is_missing()) } else { None }
+    }
+
+    fn latest(&self, incarnations: &Incarnations) -> Option<&Write> {
+        self.present().max_by_key(|write| write.rank(incarnations))
+    }
+
+    /// Returns the write that readers see, unless they see a number.
+    pub(crate) fn base(&self, incarnations: &Incarnations) -> Option<Dot> {
+        let latest = self.latest(incarnations)?;
+        matches!(self.shown_on(Some(latest)), Shown::Bytes(_)).then_some(latest.dot)
+    }
+
+    /// Returns the writes whose value this store lacks.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = Dot> {
+        self.writes().filter(|write| write.value.is_missing()).map(|write| write.dot)
+    }
+
+    /// Returns the writes with a value that no frame has.
+    pub(crate) fn patched(&self) -> impl Iterator<Item = (Dot, &[u8])> {
+        let patched = self.writes().filter(|write| write.value.state() == Some(State::Patched));
+        patched.map(|write| (write.dot, write.value.bytes()))
+    }
+
+    /// The content without anything that depends on the site: equal for sites that know the same changes.
+    #[cfg(test)]
+    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
+        let mut writes: Vec<_> = self
+            .writes()
+            .map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)))
+            .collect();
+        writes.sort_unstable();
+        let increments =
+            self.increments().iter().filter(|increments| increments.last.number() != Dot::PENDING);
+        let mut increments: Vec<_> =
+            increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)).collect();
+        increments.sort_unstable_by_key(|(last, _, _)| *last);
+        let mut folded: Vec<_> =
+            self.folded().iter().map(|folded| (name(folded.last), &folded.total)).collect();
+        folded.sort_unstable();
+        if let Some(bits) = self.bits() {
+            // Sites store old changes of bits when they learn that they are old.
+            return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(incarnations)));
+        }
+        format!("{writes:?} {increments:?} {folded:?}")
+    }
+
+    fn tidy(&mut self) {
+        let Some(more) = &mut self.more else { return };
+        more.bits.take_if(|bits| bits.is_empty());
+        if more.writes.is_empty()
+            && more.increments.is_empty()
+            && more.folded.is_empty()
+            && more.bits.is_none()
+        {
+            self.more = None;
+        }
+    }
+}
+
+fn is_replaced(write: &Write) -> bool {
+    write.value.state() == Some(State::Replaced)
+}
+
+/// Returns true if the author of a change had seen a write. A snapshot may have a later one of the same incarnation, and then also the
+/// patches that need it.
+fn is_seen(author: &Author<'_>, write: &Write) -> bool {
+    is_seen_dot(author, write.dot)
+}
+
+fn is_seen_dot(author: &Author<'_>, dot: Dot) -> bool {
+    author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
+}
+
+impl More {
+    /// Removes the increments that the author had seen, and drops what is removed entirely.
+    fn remove(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
+        for sum in seen {
+            self.remove_prefix(sum.incarnation, author.seen_of(sum.incarnation), &sum.total);
+        }
+        self.increments.retain(|increments| increments.is_alive());
+    }
+
+    fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
+        let entries =
+            self.increments.iter_mut().filter(|increments| increments.last.incarnation() == incarnation);
+        for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
+            entry.removed = (until, total.clone());
+        }
+    }
+}

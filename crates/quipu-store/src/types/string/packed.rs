@@ -1,0 +1,269 @@
+//! The encoding of a field in the [block](crate::types::Block) of a small hash.
+//!
+//! | form | content | encoding |
+//! |---|---|---|
+//! | 0 | a value with the incarnation and time of the origin | number, value |
+//! | 1 | any value | number, incarnation, time, value |
+//! | 2 | sums of a counter | how many, sums |
+//! | 3 | the same on a written value | how many, sums, and a value in form 1 |
+//!
+//! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied without decoding
+//! the field.
+
+use super::shown::Shown;
+use super::value::{Value, Write};
+use super::{Folded, Increments, More, Scalar};
+use crate::causal::{Author, Dot, Incarnation};
+use crate::collections::Block;
+use crate::collections::block::{BYTES, ENTRIES, Entry, Origin, Packed, take};
+use crate::number::Number;
+use crate::types::change::Change;
+use crate::varint::{folded, unfolded, write};
+
+/// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an integer of 64 bits.
+const FOLDED: u64 = 1;
+const REMOVED: u64 = 2;
+const WHOLE: u64 = 4;
+
+impl Packed for Scalar {
+    fn origin(&self) -> Origin {
+        let increments = self.increments().iter().map(|increments| increments.last);
+        let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
+        let dot = self.write.iter().map(|write| write.dot).chain(sums).next();
+        Origin { dot: dot.unwrap_or(Dot::MIN), time: self.write.as_ref().map_or(0, |write| write.at) }
+    }
+
+    fn is_vacant(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
+        if self.writes().any(|write| write.value.state().is_some()) {
+            return None;
+        }
+        let written = self.write.as_ref().map(|write| (write.dot, write.at, write.value.bytes()));
+        match (&self.more, written) {
+            (None, written) => pack_value(written?, true, origin, bytes).into(),
+            (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
+            (Some(more), written) => {
+                write(bytes, (more.increments.len() + more.folded.len()) as u64);
+                more.increments.iter().for_each(|increments| increments.pack(false, origin, bytes));
+                for Folded { last, total } in &more.folded {
+                    Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
+                }
+                Some(2 + written.map_or(0, |written| pack_value(written, false, origin, bytes)))
+            }
+        }
+    }
+
+    fn unpack(form: u8, mut bytes: &[u8], origin: &Origin) -> Self {
+        let more = (form > 1).then(|| {
+            let mut more = Box::<More>::default();
+            for _ in 0..take(&mut bytes) {
+                match Increments::unpack(origin, &mut bytes) {
+                    (false, increments) => more.increments.push(increments),
+                    (true, Increments { last, total, .. }) => more.folded.push(Folded { last, total }),
+                }
+            }
+            more
+        });
+        let write = (form != 2).then(|| {
+            let (dot, at) = take_change(form, origin, &mut bytes);
+            Write { dot, at, value: Value::Whole(bytes.into()) }
+        });
+        Self { write, more }
+    }
+}
+
+/// Appends a value, and returns its form. The short form needs the incarnation and time of the origin.
+fn pack_value(
+    (dot, at, value): (Dot, u64, &[u8]),
+    may_be_short: bool,
+    origin: &Origin,
+    bytes: &mut Vec<u8>,
+) -> u8 {
+    let is_short = may_be_short && dot.incarnation() == origin.dot.incarnation() && at == origin.time;
+    if is_short {
+        origin.pack_number(dot, bytes);
+    } else {
+        origin.pack(dot, bytes);
+        write(bytes, folded(at.wrapping_sub(origin.time).cast_signed()));
+    }
+    bytes.extend_from_slice(value);
+    u8::from(!is_short)
+}
+
+/// Takes the beginning of an encoded value: the change that wrote it, and its time.
+fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
+    if form == 0 {
+        return (origin.take_number(bytes), origin.time);
+    }
+    (origin.take(bytes), origin.time.wrapping_add_signed(unfolded(take(bytes))))
+}
+
+impl Increments {
+    fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
+        let (whole, is_removed) = (self.total.as_integer(), self.removed.0 > 0);
+        let flags = [(is_folded, FOLDED), (is_removed, REMOVED), (whole.is_some(), WHOLE)];
+        let flags: u64 = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum();
+        origin.pack(self.last, bytes);
+        write(bytes, self.last.number().wrapping_sub(self.first) << 3 | flags);
+        match whole {
+            Some(whole) => write(bytes, folded(whole)),
+            None => self.total.pack(bytes),
+        }
+        if is_removed {
+            write(bytes, self.removed.0);
+            self.removed.1.pack(bytes);
+        }
+    }
+
+    /// Takes an encoded sum, and returns true with it if it is folded.
+    fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (bool, Self) {
+        let last = origin.take(bytes);
+        let (first, total, removed) = take_sum(bytes);
+        let increments = Self { removed, ..Self::new(last.number().wrapping_sub(first >> 3), last, total) };
+        (first & FOLDED > 0, increments)
+    }
+}
+
+/// Takes a sum after its last change: the distance of the first one with the bits, the total, and what is removed.
+fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
+    let first = take(bytes);
+    let total = if first & WHOLE > 0 { unfolded(take(bytes)).into() } else { Number::unpack(bytes) };
+    let removed = if first & REMOVED > 0 { (take(bytes), Number::unpack(bytes)) } else { (0, Number::ZERO) };
+    (first, total, removed)
+}
+
+impl<'a> Entry<'a> {
+    /// Returns the field of a hash as readers see it.
+    #[inline]
+    pub(crate) fn shown(&self) -> Shown<'a> {
+        match self.parts() {
+            (Some(bytes), None) => Shown::Bytes(bytes),
+            (Some(bytes), Some(sum)) => match Number::parse(bytes) {
+                Some(base) => Shown::Sum(base.plus(&sum)),
+                None => Shown::Bytes(bytes),
+            },
+            (None, sum) => Shown::Sum(sum.unwrap_or(Number::ZERO)),
+        }
+    }
+
+    /// Returns the written value, and the sum of all increments.
+    #[inline]
+    pub(super) fn parts(&self) -> (Option<&'a [u8]>, Option<Number>) {
+        let mut bytes = self.value;
+        let mut sum = None;
+        if self.form > 1 {
+            let mut all = Number::ZERO;
+            for _ in 0..take(&mut bytes) {
+                // The last change does not matter.
+                (0..2).for_each(|_| _ = take(&mut bytes));
+                let (_, total, removed) = take_sum(&mut bytes);
+                all = all.plus(&total).minus(&removed.1);
+            }
+            sum = Some(all);
+            if self.form == 2 {
+                return (None, sum);
+            }
+        }
+        (0..if self.form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
+        (Some(bytes), sum)
+    }
+}
+
+impl Block<Scalar> {
+    /// Returns the number of sums of a counter in a field.
+    pub(crate) fn sums_in(&self, field: &[u8]) -> u64 {
+        self.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
+    }
+
+    /// Returns the sum of an incarnation in a field.
+    pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
+        let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
+        let origin = self.origin();
+        let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
+        sums.filter(|(is_folded, increments)| !is_folded && increments.last.incarnation() == incarnation)
+            .last()
+            .map(|(_, increments)| increments)
+    }
+
+    /// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.
+    pub(crate) fn apply(&mut self, field: &[u8], change: &Change<'_>, author: &Author<'_>) -> bool {
+        match change {
+            Change::Write { time, value, .. } if value.len() < BYTES => {
+                self.write(field, *time, value, author)
+            }
+            Change::Increment { total, by, .. } => self.increment(field, total, by, author.dot).is_some(),
+            _ => false,
+        }
+    }
+
+    /// Writes a field that is new, or whose author had seen its value.
+    pub(crate) fn write(&mut self, field: &[u8], time: u64, value: &[u8], author: &Author<'_>) -> bool {
+        let dot = author.dot;
+        let place = match self.find(field) {
+            Err(count) if count < ENTRIES => self.size()..self.size(),
+            Ok(mut entry) if entry.form < 2 => {
+                let (known, _) = take_change(entry.form, &self.origin(), &mut entry.value);
+                let is_later = known.incarnation() == dot.incarnation() && known > dot;
+                if is_later || !author.has_seen(known) {
+                    return false;
+                }
+                entry.place
+            }
+            _ => return false,
+        };
+        let (origin, is_last) = (Origin { dot, time }, place.end == self.size());
+        let is_put = self.put_with(place, field, origin, BYTES, |origin, bytes| {
+            Some(pack_value((dot, time, value), true, origin, bytes))
+        });
+        if is_put && is_last {
+            self.renew(&origin);
+        }
+        is_put
+    }
+
+    /// Sets the only sum of a field, if it has the same length afterwards.
+    pub(crate) fn increment(&mut self, field: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
+        let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
+        let (origin, end) = (self.origin(), entry.place.end);
+        let count = take(&mut entry.value);
+        let from = end - entry.value.len();
+        let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
+        let until = end - entry.value.len();
+        let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
+        if count > 1 || is_folded || !is_next || increments.is_closed(total, by, 0) {
+            return None;
+        }
+        (increments.last, increments.total) = (dot, total.clone());
+        let mut bytes = Vec::with_capacity(32);
+        increments.pack(false, &origin, &mut bytes);
+        self.overwrite(from..until, &bytes).then_some(())
+    }
+
+    /// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes several fields
+    /// often writes all, and then they take less memory.
+    fn renew(&mut self, change: &Origin) {
+        let origin = self.origin();
+        let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
+        let first = self.entries().next().filter(|first| first.form == 1 && first.place.end < self.size());
+        let is_written = |mut first: Entry<'_>| {
+            let (dot, time) = take_change(1, &origin, &mut first.value);
+            is_same(dot, time)
+        };
+        if is_same(origin.dot, origin.time) || !first.is_some_and(is_written) {
+            return;
+        }
+        self.compare_to(change, |entry, bytes| {
+            if entry.form > 1 {
+                return Scalar::unpack(entry.form, entry.value, &origin)
+                    .pack(change, bytes)
+                    .unwrap_or_default();
+            }
+            let mut value = entry.value;
+            let (dot, at) = take_change(entry.form, &origin, &mut value);
+            pack_value((dot, at, value), true, change, bytes)
+        });
+    }
+}

@@ -1,0 +1,122 @@
+//! The content of a member of a sorted set: written scores, and increments on top of them.
+
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use super::Scalar;
+use super::value::{Value, Write};
+use crate::causal::Dot;
+use crate::collections::block::{Entry, take};
+use crate::number::Number;
+use crate::ordered;
+
+/// The effect of a written score on concurrent ones. They are applied in the order of the clocks, as in one Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Rule {
+    /// The score replaces earlier ones.
+    Set,
+    /// An earlier score stays.
+    New,
+    /// The higher score stays.
+    Greater,
+    /// The lower score stays.
+    Less,
+}
+
+impl Rule {
+    /// Returns the rule in the two low bits of a byte.
+    pub(crate) const fn of(byte: u8) -> Self {
+        match byte % 4 {
+            0 => Self::Set,
+            1 => Self::New,
+            2 => Self::Greater,
+            _ => Self::Less,
+        }
+    }
+}
+
+/// A written score.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Written {
+    pub(crate) rule: Rule,
+    pub(crate) score: f64,
+}
+
+impl Written {
+    /// Returns the value of a [`Scalar`] with this score: the rule, and the bytes of the score without zeros at the end. Most
+    /// scores have few digits, and then few bytes.
+    pub(crate) fn to_bytes(self) -> SmallVec<[u8; 16]> {
+        let score = self.score.to_be_bytes();
+        let length = score.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let mut bytes = SmallVec::from_buf_and_len([self.rule as u8; 16], 1 + length);
+        bytes[1..].copy_from_slice(&score[..length]);
+        bytes
+    }
+
+    /// Returns the score that [`Written::to_bytes`] encoded. Damaged bytes are read as 0.
+    fn from_bytes(bytes: &[u8]) -> Self {
+        let (rule, digits) = bytes.split_first().unwrap_or((&0, &[]));
+        let bits = (1..=8).zip(digits).fold(0, |bits, (at, byte)| bits | u64::from(*byte) << (64 - 8 * at));
+        let score = f64::from_bits(bits);
+        Self { rule: Rule::of(*rule), score: if score.is_nan() { 0.0 } else { score } }
+    }
+}
+
+impl Scalar {
+    /// Creates a scalar with one written score.
+    pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
+        Self {
+            write: Some(Write { dot, at, value: Value::Whole(written.to_bytes()[..].into()) }),
+            more: None,
+        }
+    }
+
+    /// Returns the written score, with its dot and time, if there is one and nothing else.
+    pub(crate) fn one_score(&self) -> Option<(Dot, u64, Written)> {
+        let write = self.write.as_ref().filter(|_| self.more.is_none())?;
+        Some((write.dot, write.at, Written::from_bytes(write.value.bytes())))
+    }
+
+    /// Returns the score that readers see: that of the writes, plus the sum of all increments.
+    pub(crate) fn score(&self) -> Option<f64> {
+        if !self.is_alive() {
+            return None;
+        }
+        let mut writes: Vec<_> = self.writes().map(|write| (write.at, write.value.bytes())).collect();
+        ordered::sort(&mut writes);
+        let writes = writes.into_iter().map(|(_, bytes)| Written::from_bytes(bytes));
+        let written = writes.reduce(|earlier, Written { rule, score }| {
+            let score = match rule {
+                Rule::Set => score,
+                Rule::New => earlier.score,
+                Rule::Greater => score.max(earlier.score),
+                Rule::Less => score.min(earlier.score),
+            };
+            Written { rule, score }
+        });
+        let has_increments = self.parts().next().is_some();
+        let increments = || self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part)).to_float();
+        match written {
+            Some(written) if has_increments => Some(written.score + increments()),
+            Some(written) => Some(written.score),
+            None => Some(increments()),
+        }
+    }
+}
+
+/// Returns the score that is encoded in a [block](crate::types::Block).
+#[inline]
+pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
+    if form > 1 {
+        return incremented_score_in(form, value);
+    }
+    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut value));
+    Written::from_bytes(value).score
+}
+
+/// Does the same for a member with increments.
+fn incremented_score_in(form: u8, value: &[u8]) -> f64 {
+    let (written, increments) = Entry { name: &[], form, value, place: 0..0 }.parts();
+    let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
+    increments.map_or(written, |increments| written + increments.to_float())
+}

@@ -1,0 +1,212 @@
+//! Written values. A patch changes their bytes in place.
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_bytes::{ByteBuf, Bytes};
+
+use crate::causal::{Dot, Incarnations};
+
+/// Longest string, in bytes.
+pub(crate) const LONGEST: usize = 512 << 20;
+
+/// The number of low bits of a write's time that are its author's clock. The bits above hold the epoch of the home that decided
+/// the value, or 0. So it beats concurrent plain ones.
+pub(crate) const CLOCK_BITS: u32 = 48;
+
+/// Returns the clock in a write's time.
+pub(crate) const fn clock(at: u64) -> u64 {
+    at & ((1 << CLOCK_BITS) - 1)
+}
+
+/// Maximum number of zeros that a patch can put before its bytes. Damaged frames must not take much more memory than they have bytes.
+pub(crate) const GAP: usize = 1 << 20;
+
+/// A string that grows gets more memory than it needs: this part of its length.
+const SPARE: usize = 8;
+
+/// One written value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Write {
+    pub(crate) dot: Dot,
+    /// Wall-clock time of the author in milliseconds, and above its [bits](CLOCK_BITS) the epoch of a home. Decides between
+    /// concurrent writes.
+    pub(crate) at: u64,
+    pub(crate) value: Value,
+}
+
+/// The encoded form of a write.
+#[derive(Serialize, Deserialize)]
+struct Encoded<B> {
+    dot: Dot,
+    at: u64,
+    value: B,
+}
+
+/// The number of low bits of the encoded time. Format 5 has the state of the value above them.
+const TIME_BITS: u32 = 62;
+
+impl Serialize for Write {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let state = self.value.state().map_or(0, |state| state as u64) << TIME_BITS;
+        let value = Bytes::new(self.value.bytes());
+        Encoded { dot: self.dot, at: self.at | state, value }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Write {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let Encoded::<ByteBuf> { dot, at, value } = Encoded::deserialize(deserializer)?;
+        let other = |state| Value::Other(Box::new((state, value.to_vec())));
+        let value = match at >> TIME_BITS {
+            0 => Value::Whole(value.into_vec().into()),
+            1 => other(State::Patched),
+            2 => other(State::Missing),
+            _ => other(State::Replaced),
+        };
+        Ok(Self { dot, at: at & ((1 << TIME_BITS) - 1), value })
+    }
+}
+
+/// The value of a write, in 16 bytes and those of the string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Value {
+    /// Some frame has the whole value.
+    Whole(Box<[u8]>),
+    Other(Box<(State, Vec<u8>)>),
+}
+
+/// The reason for which a value is not simply there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum State {
+    /// The frames have only patches of an earlier value.
+    Patched = 1,
+    /// This store could not apply the patch, because a concurrent change had replaced what the patch was made on.
+    Missing,
+    /// A missing value replaces this one. Readers see it until that one is there.
+    Replaced,
+}
+
+impl Value {
+    pub(crate) fn missing() -> Self {
+        Self::Other(Box::new((State::Missing, Vec::new())))
+    }
+
+    #[inline]
+    pub(crate) fn state(&self) -> Option<State> {
+        match self {
+            Self::Whole(_) => None,
+            Self::Other(other) => Some(other.0),
+        }
+    }
+
+    /// Returns true if the store lacks the value.
+    #[inline]
+    pub(crate) fn is_missing(&self) -> bool {
+        self.state() == Some(State::Missing)
+    }
+
+    #[inline]
+    pub(crate) fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Whole(bytes) => bytes,
+            Self::Other(other) => &other.1,
+        }
+    }
+
+    /// Sets the whole value.
+    #[inline]
+    pub(crate) fn set(&mut self, value: &[u8]) {
+        match self {
+            // The memory stays.
+            Self::Whole(bytes) if bytes.len() == value.len() => bytes.copy_from_slice(value),
+            _ => *self = Self::Whole(value.into()),
+        }
+    }
+
+    fn into_vec(self) -> Vec<u8> {
+        match self {
+            Self::Whole(bytes) => bytes.into_vec(),
+            Self::Other(other) => other.1,
+        }
+    }
+
+    /// Writes bytes from a position on. Zeros fill a gap before them. Takes time in proportion to their number, apart from
+    /// the occasional growth of the memory. A missing value stays missing.
+    pub(crate) fn patched(self, from: usize, bytes: &[u8]) -> Self {
+        if self.is_missing() {
+            return self;
+        }
+        let mut value = self.into_vec();
+        let end = from.checked_add(bytes.len()).filter(|end| *end <= LONGEST && from <= value.len() + GAP);
+        // Otherwise the bytes are damaged.
+        if let Some(end) = end {
+            if end > value.capacity() {
+                value.reserve_exact(end - value.len() + end / SPARE);
+            }
+            let length = value.len().max(end);
+            value.resize(length, 0);
+            value[from..end].copy_from_slice(bytes);
+        }
+        Self::Other(Box::new((State::Patched, value)))
+    }
+
+    /// Notes that a frame has the whole value.
+    pub(crate) fn stated(self, whole: &[u8]) -> Self {
+        match self.state() {
+            Some(State::Missing) => Self::Whole(whole.into()),
+            Some(State::Patched) => Self::Whole(self.into_vec().into()),
+            Some(State::Replaced) | None => self,
+        }
+    }
+
+    /// Notes that a missing value replaces this one.
+    pub(crate) fn replaced(self) -> Self {
+        Self::Other(Box::new((State::Replaced, self.into_vec())))
+    }
+}
+
+impl Write {
+    /// Orders concurrent writes by time, and then by author, so that all sites agree.
+    pub(crate) fn rank(&self, incarnations: &Incarnations) -> (u64, ReplicaId) {
+        (self.at, incarnations.id(self.dot.incarnation()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_patch_replaces_extends_and_fills_gaps() {
+        let value = |text: &[u8]| Value::Whole(text.into());
+        for (before, from, bytes, after) in [
+            ("hello", 5, " you", "hello you"),
+            ("hello", 0, "J", "Jello"),
+            ("hello", 3, "ium", "helium"),
+            ("hi", 4, "!", "hi\0\0!"),
+            ("", 0, "x", "x"),
+        ] {
+            assert_eq!(value(before.as_bytes()).patched(from, bytes.as_bytes()).bytes(), after.as_bytes());
+        }
+        assert!(Value::missing().patched(0, b"x").is_missing());
+        assert_eq!(value(b"as it was").patched(usize::MAX, b"x").bytes(), b"as it was");
+        assert_eq!(size_of::<Value>(), 16);
+    }
+
+    #[test]
+    fn many_short_patches_snapshot_little_and_waste_little() {
+        let (mut value, mut moves) = (Value::Whole(Box::default()), 0);
+        for length in 0..1 << 20 {
+            let before = value.bytes().as_ptr();
+            value = value.patched(length, b"x");
+            moves += usize::from(before != value.bytes().as_ptr());
+        }
+        let Value::Other(other) = &value else { panic!("the value was patched") };
+        let bytes = &other.1;
+        assert!(
+            moves < 150 && bytes.capacity() < bytes.len() * 9 / 8 + SPARE,
+            "{moves} {}",
+            bytes.capacity()
+        );
+    }
+}

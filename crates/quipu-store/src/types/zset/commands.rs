@@ -1,0 +1,413 @@
+//! Sorted sets: members and their scores. [`ranges`](super::commands::ranges) has the commands for several members in order.
+
+#![expect(clippy::similar_names, reason = "a store has scores")]
+#![expect(clippy::float_cmp, reason = "scores are compared exactly")]
+
+pub(crate) mod geo;
+pub(crate) mod ranges;
+pub(crate) mod unions;
+
+use std::collections::BTreeMap;
+
+use super::SortedSet;
+use crate::database::key_at;
+use crate::format::SCORES;
+use crate::number::Number;
+use crate::protocol::{
+    Arguments, Failure, Output, Random, Result, Scan, Scanned, first_with_elements, float, integer,
+    integer_of, is, positive, seconds, text_of,
+};
+use crate::store::Store;
+use crate::types::string::Rule;
+use ranges::write_members;
+
+const NOT_A_NUMBER: Failure = Failure::new("ERR resulting score is not a number (NaN)");
+
+impl Store {
+    pub(crate) fn scores(&self, key: &[u8]) -> Result<Option<&SortedSet>> {
+        self.part(key)
+    }
+
+    /// Fails if some site cannot read sorted sets yet.
+    pub(crate) const fn needs_scores(&self) -> Result {
+        if self.format() < SCORES {
+            return Err(Failure::new(
+                "ERR some sites of the cluster run an older Quipu, which has no sorted sets",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Replaces the content of a key with a sorted set, and replies with its length.
+    pub(crate) fn keep_scores(
+        &mut self,
+        key: &[u8],
+        members: &[(Vec<u8>, f64)],
+        out: &mut dyn Output,
+    ) -> Result {
+        self.needs_scores()?;
+        if self.keys.table().find(key).is_some() {
+            self.clear(key);
+        }
+        if !members.is_empty() {
+            let members: Vec<_> = members.iter().map(|(member, score)| (&member[..], *score)).collect();
+            self.refresh(key);
+            self.write_scores(key, Rule::Set, &members);
+        }
+        integer_of(members.len(), out);
+        Ok(())
+    }
+}
+
+/// The options of `ZADD`.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
+struct Options {
+    only_new: bool,
+    only_known: bool,
+    greater: bool,
+    less: bool,
+    counts_changes: bool,
+    increments: bool,
+}
+
+impl Options {
+    /// Parses the options. Returns them and the number of arguments.
+    fn parse(args: &[&[u8]]) -> (Self, usize) {
+        let mut options = Self::default();
+        for (at, arg) in args.iter().enumerate() {
+            let option = match () {
+                () if is(arg, "nx") => &mut options.only_new,
+                () if is(arg, "xx") => &mut options.only_known,
+                () if is(arg, "gt") => &mut options.greater,
+                () if is(arg, "lt") => &mut options.less,
+                () if is(arg, "ch") => &mut options.counts_changes,
+                () if is(arg, "incr") => &mut options.increments,
+                () => return (options, at),
+            };
+            *option = true;
+        }
+        (options, args.len())
+    }
+
+    fn check(&self, pairs: usize) -> Result {
+        if self.only_new && self.only_known {
+            return Err(Failure::new("ERR XX and NX options at the same time are not compatible"));
+        }
+        if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
+            return Err(Failure::new("ERR GT, LT, and/or NX options at the same time are not compatible"));
+        }
+        if self.increments && pairs > 1 {
+            return Err(Failure::new("ERR INCR option supports a single increment-element pair"));
+        }
+        Ok(())
+    }
+
+    /// Returns the new score of a member, or `None` if it keeps what it has.
+    fn apply(&self, known: Option<f64>, score: f64) -> Result<Option<f64>> {
+        let Some(known) = known else { return Ok(Some(score).filter(|_| !self.only_known)) };
+        if self.only_new {
+            return Ok(None);
+        }
+        let new = if self.increments { known + score } else { score };
+        if new.is_nan() {
+            return Err(NOT_A_NUMBER);
+        }
+        let is_refused = self.greater && new <= known || self.less && new >= known;
+        Ok((!is_refused).then_some(new))
+    }
+
+    const fn rule(&self) -> Rule {
+        match (self.only_new, self.greater, self.less) {
+            (true, _, _) => Rule::New,
+            (_, true, _) => Rule::Greater,
+            (_, _, true) => Rule::Less,
+            _ => Rule::Set,
+        }
+    }
+}
+
+pub(crate) fn zadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (options, count) = Options::parse(&arguments[1..]);
+    let (pairs, rest) = arguments[1 + count..].as_chunks::<2>();
+    if pairs.is_empty() || !rest.is_empty() {
+        return Err(Failure::SYNTAX);
+    }
+    options.check(pairs.len())?;
+    let mut scores = Vec::with_capacity(pairs.len());
+    for [score, member] in pairs {
+        scores.push((*member, float(score).ok_or(Failure::NOT_FLOAT)?));
+    }
+    if options.increments {
+        return increment(store, arguments[0], scores[0], &options, out);
+    }
+    let (added, changed) = add(store, arguments[0], &scores, &options)?;
+    integer_of(if options.counts_changes { added + changed } else { added }, out);
+    Ok(())
+}
+
+/// Writes scores, and returns how many members are new and how many have another score.
+fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options) -> Result<(usize, usize)> {
+    let set = store.scores(key)?;
+    let (mut added, mut changed) = (0, 0);
+    // The members that this command names several times.
+    let mut latest = BTreeMap::new();
+    let mut written = Vec::with_capacity(scores.len());
+    for (member, score) in scores {
+        let known = latest.get(member).copied().or_else(|| set?.score(member));
+        let Some(new) = options.apply(known, *score)? else { continue };
+        added += usize::from(known.is_none());
+        changed += usize::from(known.is_some_and(|known| known != new));
+        written.push((*member, new));
+        if scores.len() > 1 {
+            latest.insert(*member, new);
+        }
+    }
+    store.needs_scores()?;
+    if !written.is_empty() {
+        store.refresh(key);
+        store.write_scores(key, options.rule(), &written);
+    }
+    Ok((added, changed))
+}
+
+pub(crate) fn zincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let by = float(arguments[1]).ok_or(Failure::NOT_FLOAT)?;
+    increment(
+        store,
+        arguments[0],
+        (arguments[2], by),
+        &Options { increments: true, ..Options::default() },
+        out,
+    )
+}
+
+/// Adds to a score. The increments of all sites add up, unless the result is infinite or an increment has too many decimal places.
+fn increment(
+    store: &mut Store,
+    key: &[u8],
+    (member, by): (&[u8], f64),
+    options: &Options,
+    out: &mut dyn Output,
+) -> Result {
+    let known = store.scores(key)?.and_then(|set| set.score(member));
+    let new = options.apply(known, by)?;
+    store.needs_scores()?;
+    let Some(new) = new else {
+        out.null();
+        return Ok(());
+    };
+    if by != 0.0 || known.is_none() {
+        store.refresh(key);
+        match Number::of_float(by).filter(|_| new.is_finite()) {
+            Some(by) => store.increment_score(key, member, by),
+            None => store.write_scores(key, Rule::Set, &[(member, new)]),
+        }
+    }
+    out.double(store.scores(key)?.and_then(|set| set.score(member)).unwrap_or(new));
+    Ok(())
+}
+
+pub(crate) fn zrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.scores(arguments[0])?;
+    let mut there = arguments[1..].to_vec();
+    there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
+    there.sort_unstable();
+    there.dedup();
+    if !there.is_empty() {
+        store.remove_scores(arguments[0], &there);
+    }
+    integer_of(there.len(), out);
+    Ok(())
+}
+
+pub(crate) fn zcard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.scores(arguments[0])?.map_or(0, SortedSet::len), out);
+    Ok(())
+}
+
+fn double_or_null(score: Option<f64>, out: &mut dyn Output) {
+    match score {
+        Some(score) => out.double(score),
+        None => out.null(),
+    }
+}
+
+pub(crate) fn zscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    double_or_null(store.scores(arguments[0])?.and_then(|set| set.score(arguments[1])), out);
+    Ok(())
+}
+
+pub(crate) fn zmscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.scores(arguments[0])?;
+    out.array(arguments.len() - 1);
+    arguments[1..].iter().for_each(|member| double_or_null(set.and_then(|set| set.score(member)), out));
+    Ok(())
+}
+
+pub(crate) fn zrank(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    rank(store, arguments, out, |rank, _| rank)
+}
+
+pub(crate) fn zrevrank(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    rank(store, arguments, out, |rank, len| len - 1 - rank)
+}
+
+fn rank(
+    store: &Store,
+    arguments: Arguments<'_>,
+    out: &mut dyn Output,
+    shown: impl Fn(usize, usize) -> usize,
+) -> Result {
+    let found = store.scores(arguments[0])?.and_then(|set| {
+        let rank = set.rank(set.score(arguments[1])?, arguments[1]);
+        Some(shown(rank, set.len()))
+    });
+    match found {
+        Some(rank) => integer_of(rank, out),
+        None => out.null(),
+    }
+    Ok(())
+}
+
+pub(crate) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let random = Random::parse(&arguments[1..], "withscores")?;
+    let mut rng = store.rng.clone();
+    let set = store.scores(arguments[0])?;
+    let entry = |index| set?.nth(index);
+    random.reply(set.map_or(0, SortedSet::len), &mut rng, entry, |score, out| out.double(score), out);
+    store.rng = rng;
+    Ok(())
+}
+
+pub(crate) fn zscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Members)?;
+    let set = store.scores(arguments[0])?;
+    let (next, found) = match set.map(|set| (set, set.table())) {
+        None => (0, Vec::new()),
+        Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
+        // The table can have many members without a score. A scan that began while the set was large gets all members, too.
+        Some((set, Some(_))) if set.is_small() => {
+            (0, scan.restarted().all(set.range(0..usize::MAX), |(member, _)| member))
+        }
+        Some((_, Some(table))) => {
+            let (next, found) = scan.page(table, table.cells(), |_, entry| entry.score().is_some());
+            let found = found.into_iter().filter_map(|(member, entry)| Some((member, entry.score()?)));
+            (next, found.collect())
+        }
+    };
+    out.array(2);
+    out.bulk(next.to_string().as_bytes());
+    out.array(2 * found.len());
+    for (member, score) in found {
+        out.bulk(member);
+        out.bulk(text_of(score).as_bytes());
+    }
+    Ok(())
+}
+
+pub(crate) fn zpopmin(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    pop(store, arguments, false, out)
+}
+
+pub(crate) fn zpopmax(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    pop(store, arguments, true, out)
+}
+
+fn pop(store: &mut Store, arguments: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+    let count = match &arguments[1..] {
+        [] => None,
+        [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
+        _ => return Err(Failure::SYNTAX),
+    };
+    store.scores(arguments[0])?;
+    let taken = take(store, arguments[0], count.unwrap_or(1), is_last);
+    match (count, &taken[..]) {
+        (None, [(member, score)]) => {
+            out.array(2);
+            out.bulk(member);
+            out.double(*score);
+        }
+        _ => write_members(taken.iter().map(|(member, score)| (&member[..], *score)), true, out),
+    }
+    Ok(())
+}
+
+/// Removes the first or last members of a sorted set, and returns them in this order.
+pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -> Vec<(Vec<u8>, f64)> {
+    let set = store.scores(key).ok().flatten();
+    let taken = set.map_or_else(Vec::new, |set| {
+        let count = count.min(set.len());
+        let ranks = if is_last { set.len() - count..set.len() } else { 0..count };
+        let mut members: Vec<_> = set.range(ranks).map(|(member, score)| (member.to_vec(), score)).collect();
+        if is_last {
+            members.reverse();
+        }
+        members
+    });
+    if !taken.is_empty() {
+        store.remove_scores(key, &taken.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
+    }
+    taken
+}
+
+/// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
+pub(crate) fn zmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let more_than_0 = |text: &[u8]| {
+        integer(text).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0)
+    };
+    let count = more_than_0(arguments[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
+    let (keys, options) = arguments[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
+    let (end, count) = match options {
+        [end] => (end, 1),
+        [end, arg, count] if is(arg, "count") => {
+            (end, more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?)
+        }
+        _ => return Err(Failure::SYNTAX),
+    };
+    if !is(end, "min") && !is(end, "max") {
+        return Err(Failure::SYNTAX);
+    }
+    for key in keys {
+        if store.scores(key)?.is_some() {
+            let taken = take(store, key, count, is(end, "max"));
+            out.array(2);
+            out.bulk(key_at(key));
+            out.array(taken.len());
+            for (member, score) in &taken {
+                out.array(2);
+                out.bulk(member);
+                out.double(*score);
+            }
+            return Ok(());
+        }
+    }
+    out.null_array();
+    Ok(())
+}
+
+/// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
+pub(crate) fn blocking_pop(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    is_last: bool,
+    out: &mut dyn Output,
+) -> Result {
+    first_with_elements(arguments, out, |key, out| {
+        store.scores(key)?;
+        let taken = take(store, key, 1, is_last).pop();
+        if let Some((member, score)) = &taken {
+            out.array(3);
+            out.bulk(key_at(key));
+            out.bulk(member);
+            out.double(*score);
+        }
+        Ok(taken.is_some())
+    })
+}
+
+/// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`.
+pub(crate) fn bzmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(arguments[0])?;
+    zmpop(store, &arguments[1..], out)
+}

@@ -1,0 +1,360 @@
+//! Places on Earth: members of sorted sets whose scores stand for [cells](area) of a map.
+
+mod area;
+
+use super::zadd;
+use crate::protocol::{Arguments, Failure, Output, Result, float, integer, is};
+use crate::store::Store;
+use crate::types::zset::SortedSet;
+use area::{Place, Shape};
+
+fn parse_place(longitude: &[u8], latitude: &[u8]) -> Result<Place> {
+    let parse = |text| float(text).ok_or(Failure::NOT_FLOAT);
+    let [longitude, latitude] = [parse(longitude)?, parse(latitude)?];
+    let place = Place([longitude, latitude]);
+    if !place.is_on_map() {
+        let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
+        return Err(Failure::from(text));
+    }
+    Ok(place)
+}
+
+fn write_place(Place(parts): Place, out: &mut dyn Output) {
+    out.array(2);
+    for part in parts {
+        let text = format!("{part:.17}");
+        let text = text.trim_end_matches('0').trim_end_matches('.');
+        out.number(if text == "-0" { "0" } else { text });
+    }
+}
+
+pub(crate) fn geoadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_option = |arg: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(arg, option));
+    let options = arguments[1..].iter().take_while(is_option).count();
+    let (options, places) = arguments.split_at(1 + options);
+    let (places, rest) = places.as_chunks::<3>();
+    let has = |name| options[1..].iter().any(|option| is(option, name));
+    if !rest.is_empty() || has("nx") && has("xx") {
+        return Err(Failure::SYNTAX);
+    }
+    let scores = places.iter().map(|[longitude, latitude, _]| {
+        parse_place(longitude, latitude).map(|place| place.score().to_string())
+    });
+    let scores = scores.collect::<Result<Vec<String>>>()?;
+    let mut args = options.to_vec();
+    args.extend(scores.iter().zip(places).flat_map(|(score, [.., member])| [score.as_bytes(), member]));
+    zadd(store, &args, out)
+}
+
+fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Place> {
+    set?.score(member).map(Place::of_score)
+}
+
+pub(crate) fn geopos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.scores(arguments[0])?;
+    out.array(arguments.len() - 1);
+    for member in &arguments[1..] {
+        match place_of(set, member) {
+            Some(place) => write_place(place, out),
+            None => out.null_array(),
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn geohash(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.scores(arguments[0])?;
+    out.array(arguments.len() - 1);
+    for member in &arguments[1..] {
+        match place_of(set, member) {
+            Some(place) => out.bulk(&place.name()),
+            None => out.null(),
+        }
+    }
+    Ok(())
+}
+
+/// Returns a unit of length in metres.
+fn unit(arg: &[u8]) -> Result<f64> {
+    let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
+    let found = units.into_iter().find(|(name, _)| is(arg, name));
+    found.map(|(_, unit)| unit).ok_or(Failure::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
+}
+
+/// Writes a distance with four decimal places.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the Earth is small enough")]
+fn write_distance(distance: f64, out: &mut dyn Output) {
+    let parts = (distance * 10_000.0).round_ties_even() as u64;
+    out.bulk(format!("{}.{:04}", parts / 10_000, parts % 10_000).as_bytes());
+}
+
+pub(crate) fn geodist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let unit = match &arguments[3..] {
+        [] => 1.0,
+        [arg] => unit(arg)?,
+        _ => return Err(Failure::SYNTAX),
+    };
+    let set = store.scores(arguments[0])?;
+    match (place_of(set, arguments[1]), place_of(set, arguments[2])) {
+        (Some(one), Some(other)) => write_distance(one.distance(other) / unit, out),
+        _ => out.null(),
+    }
+    Ok(())
+}
+
+/// The form of a command that searches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// `GEORADIUS`: the centre and the radius follow the key.
+    Radius,
+    /// `GEORADIUSBYMEMBER`: a member and the radius follow the key.
+    RadiusByMember,
+    /// `GEOSEARCH`: options say everything.
+    Search,
+    /// `GEOSEARCHSTORE`: the same after the key for the result.
+    SearchStore,
+}
+
+/// A search in a set, which can be missing.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
+struct Search<'a, 'b> {
+    set: Option<&'a SortedSet>,
+    centre: Option<Place>,
+    by_member: bool,
+    shape: Option<Shape>,
+    /// The unit of distances, in metres.
+    unit: f64,
+    with_distance: bool,
+    with_hash: bool,
+    with_place: bool,
+    /// True for the furthest first, if there is an order.
+    order: Option<bool>,
+    count: Option<usize>,
+    is_any: bool,
+    /// The key for the result.
+    target: Option<&'b [u8]>,
+    stores_distance: bool,
+}
+
+/// A found member.
+struct Found<'a> {
+    member: &'a [u8],
+    score: f64,
+    place: Place,
+    /// In metres.
+    distance: f64,
+}
+
+impl<'a, 'b> Search<'a, 'b> {
+    fn parse(store: &'a Store, form: Form, can_store: bool, arguments: &[&'b [u8]]) -> Result<Self> {
+        let (target, arguments) = match form {
+            Form::SearchStore => (Some(arguments[0]), &arguments[1..]),
+            _ => (None, arguments),
+        };
+        let mut search = Self { set: store.scores(arguments[0])?, target, ..Self::default() };
+        let is_search = matches!(form, Form::Search | Form::SearchStore);
+        let mut args = match form {
+            Form::Radius => {
+                search.parse_area(b"fromlonlat", &arguments[1..])?;
+                search.parse_area(b"byradius", &arguments[3..])?;
+                &arguments[5..]
+            }
+            Form::RadiusByMember => {
+                search.parse_area(b"frommember", &arguments[1..])?;
+                if search.set.is_some() {
+                    search.parse_area(b"byradius", &arguments[2..])?;
+                }
+                &arguments[4..]
+            }
+            Form::Search | Form::SearchStore => &arguments[1..],
+        };
+        while let Some((option, rest)) = args.split_first() {
+            let mut used = if is_search { search.parse_area(option, rest)? } else { 0 };
+            let stores_distance = is(option, "storedist");
+            if form == Form::SearchStore && stores_distance {
+                search.stores_distance = true;
+            } else if can_store && !is_search && !rest.is_empty() && (stores_distance || is(option, "store"))
+            {
+                (search.target, search.stores_distance, used) = (Some(rest[0]), stores_distance, 1);
+            } else if used == 0 {
+                used = search.parse_option(option, rest)?;
+            }
+            args = &rest[used..];
+        }
+        search.check(is_search.then_some(if target.is_some() { "GEOSEARCHSTORE" } else { "GEOSEARCH" }))?;
+        Ok(search)
+    }
+
+    /// Parses the arguments after an option that sets the centre or the shape. Returns their number, or 0 for another option.
+    fn parse_area(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
+        let length = |text: &[u8], name: &str| {
+            float(text).ok_or_else(|| Failure::from(format!("ERR need numeric {name}")))
+        };
+        Ok(match (rest, self.shape) {
+            ([member, ..], _) if is(option, "frommember") && (self.by_member || self.centre.is_none()) => {
+                // Nothing is found in a missing set, so any place will do there.
+                let place =
+                    if self.set.is_some() { place_of(self.set, member) } else { Some(Place([0.0; 2])) };
+                self.centre = Some(place.ok_or(Failure::new("ERR could not decode requested zset member"))?);
+                self.by_member = true;
+                1
+            }
+            ([longitude, latitude, ..], _) if is(option, "fromlonlat") && !self.by_member => {
+                self.centre = Some(parse_place(longitude, latitude)?);
+                2
+            }
+            ([radius, arg, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
+                let radius = length(radius, "radius")?;
+                if radius < 0.0 {
+                    return Err(Failure::new("ERR radius cannot be negative"));
+                }
+                self.unit = unit(arg)?;
+                self.shape = Some(Shape::Circle { radius: radius * self.unit });
+                2
+            }
+            ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
+                let (width, height) = (length(width, "width")?, length(height, "height")?);
+                if width < 0.0 || height < 0.0 {
+                    return Err(Failure::new("ERR height or width cannot be negative"));
+                }
+                self.unit = unit(arg)?;
+                self.shape = Some(Shape::Box { width: width * self.unit, height: height * self.unit });
+                3
+            }
+            _ => 0,
+        })
+    }
+
+    /// Parses an option of the result. Returns the number of arguments after it.
+    fn parse_option(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
+        match () {
+            () if is(option, "withdist") => self.with_distance = true,
+            () if is(option, "withhash") => self.with_hash = true,
+            () if is(option, "withcoord") => self.with_place = true,
+            () if is(option, "any") => self.is_any = true,
+            () if is(option, "asc") => self.order = Some(false),
+            () if is(option, "desc") => self.order = Some(true),
+            () if is(option, "count") && !rest.is_empty() => {
+                let count = usize::try_from(integer(rest[0])?).ok().filter(|count| *count > 0);
+                self.count = Some(count.ok_or(Failure::new("ERR COUNT must be > 0"))?);
+                return Ok(1);
+            }
+            () => return Err(Failure::SYNTAX),
+        }
+        Ok(0)
+    }
+
+    /// Fails if options are missing or contradict each other. `name` is that of a command whose options say everything.
+    fn check(&self, name: Option<&str>) -> Result {
+        let fail = |text: String| Err(Failure::from(format!("ERR {text}")));
+        if self.target.is_some() && (self.with_distance || self.with_hash || self.with_place) {
+            let name = name.unwrap_or("STORE option in GEORADIUS");
+            return fail(format!("{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"));
+        }
+        if let Some(name) = name {
+            let missing = [
+                (self.centre.is_none(), "FROMMEMBER or FROMLONLAT"),
+                (self.shape.is_none(), "BYRADIUS and BYBOX"),
+            ];
+            if let Some((_, options)) = missing.into_iter().find(|(is_missing, _)| *is_missing) {
+                return fail(format!("exactly one of {options} can be specified for {name}"));
+            }
+        }
+        if self.is_any && self.count.is_none() {
+            return fail("the ANY argument requires COUNT argument".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the found members.
+    fn run(&self) -> Vec<Found<'a>> {
+        let (Some(set), Some(centre), Some(shape)) = (self.set, self.centre, self.shape) else {
+            return Vec::new();
+        };
+        let members = shape.scores(centre).into_iter().flat_map(|[from, until]| {
+            set.range(set.count(|_, score| score < from)..set.count(|_, score| score < until))
+        });
+        let found = members.filter_map(|(member, score)| {
+            let place = Place::of_score(score);
+            Some(Found { member, score, place, distance: shape.distance(centre, place)? })
+        });
+        let max = self.count.unwrap_or(usize::MAX);
+        let mut found: Vec<_> = found.take(if self.is_any { max } else { usize::MAX }).collect();
+        // A number of members means the closest ones.
+        let order = self.order.or((self.count.is_some() && !self.is_any).then_some(false));
+        if let Some(is_descending) = order {
+            found.sort_by(|one, other| {
+                let order = one.distance.total_cmp(&other.distance);
+                if is_descending { order.reverse() } else { order }
+            });
+        }
+        found.truncate(max);
+        found
+    }
+
+    fn write(&self, out: &mut dyn Output) {
+        let found = self.run();
+        let parts = [self.with_distance, self.with_hash, self.with_place];
+        let parts = parts.into_iter().filter(|part| *part).count();
+        out.array(found.len());
+        for one in &found {
+            if parts > 0 {
+                out.array(1 + parts);
+            }
+            out.bulk(one.member);
+            if self.with_distance {
+                write_distance(one.distance / self.unit, out);
+            }
+            if self.with_hash {
+                #[expect(clippy::cast_possible_truncation, reason = "a place has 52 bits")]
+                out.integer(one.score as i64);
+            }
+            if self.with_place {
+                write_place(one.place, out);
+            }
+        }
+    }
+}
+
+/// Returns the position of the key after the last `STORE` or `STOREDIST` of `GEORADIUS` and its relative.
+pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
+    let mut args = arguments.iter().enumerate().skip(4);
+    let mut target = None;
+    while let Some((at, arg)) = args.next() {
+        if (is(arg, "store") || is(arg, "storedist")) && args.next().is_some() {
+            target = Some(at + 1);
+        }
+    }
+    target
+}
+
+/// Replies with the members in an area, or stores them.
+pub(crate) fn search(
+    store: &mut Store,
+    arguments: Arguments<'_>,
+    form: Form,
+    out: &mut dyn Output,
+) -> Result {
+    let search = Search::parse(store, form, true, arguments)?;
+    let Some(target) = search.target else {
+        search.write(out);
+        return Ok(());
+    };
+    let found = search.run().into_iter().map(|one| {
+        (one.member.to_vec(), if search.stores_distance { one.distance / search.unit } else { one.score })
+    });
+    let members: Vec<_> = found.collect();
+    store.keep_scores(target, &members, out)
+}
+
+/// Replies with the members in an area.
+pub(crate) fn search_only(
+    store: &Store,
+    arguments: Arguments<'_>,
+    form: Form,
+    out: &mut dyn Output,
+) -> Result {
+    Search::parse(store, form, false, arguments)?.write(out);
+    Ok(())
+}

@@ -1,0 +1,226 @@
+//! Unions, intersections and differences of sorted sets. Members of plain sets have the score 1.
+
+#![expect(clippy::similar_names, reason = "a store has scores")]
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::ranges::write_members;
+use crate::ordered;
+use crate::protocol::{Arguments, Failure, Output, Result, float, integer, integer_of, is};
+use crate::store::Store;
+use crate::types::Kind;
+use crate::types::set::Members;
+use crate::types::set::commands::SMALLER;
+use crate::types::zset::SortedSet;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// A set under a key, of either type. A missing key is an empty one.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    None,
+    Set(&'a Members),
+    Sorted(&'a SortedSet),
+}
+
+impl<'a> Source<'a> {
+    fn of(store: &'a Store, key: &[u8]) -> Result<Self> {
+        match store.get(key).map(|content| (content.kind(), content)) {
+            None => Ok(Self::None),
+            Some((Some(Kind::Set), content)) => Ok(content.part().map_or(Self::None, Self::Set)),
+            Some((Some(Kind::SortedSet), content)) => Ok(content.part().map_or(Self::None, Self::Sorted)),
+            Some(_) => Err(Failure::WRONG_TYPE),
+        }
+    }
+
+    fn len(self) -> usize {
+        match self {
+            Self::None => 0,
+            Self::Set(set) => set.len(),
+            Self::Sorted(set) => set.len(),
+        }
+    }
+
+    fn score(self, member: &[u8]) -> Option<f64> {
+        match self {
+            Self::None => None,
+            Self::Set(set) => set.contains(member).then_some(1.0),
+            Self::Sorted(set) => set.score(member),
+        }
+    }
+
+    fn members(self) -> Box<dyn Iterator<Item = (&'a [u8], f64)> + 'a> {
+        match self {
+            Self::None => Box::new(std::iter::empty()),
+            Self::Set(set) => Box::new(set.names().map(|name| (name, 1.0))),
+            Self::Sorted(set) => Box::new(set.range(0..usize::MAX)),
+        }
+    }
+}
+
+/// The options of these commands.
+struct Options {
+    weights: Vec<f64>,
+    combine: fn(f64, f64) -> f64,
+    with_scores: bool,
+    limit: usize,
+}
+
+impl Options {
+    /// Parses the arguments after `keys` keys. `is_stored` says that the result is, and `is_counted` that only its length is
+    /// wanted.
+    fn parse(
+        mut args: &[&[u8]],
+        keys: usize,
+        operation: Operation,
+        (is_stored, is_counted): (bool, bool),
+    ) -> Result<Self> {
+        let mut options = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
+        let has_scores = operation != Operation::Difference && !is_counted;
+        while let Some((option, rest)) = args.split_first() {
+            let used = match () {
+                () if has_scores && rest.len() >= keys && is(option, "weights") => {
+                    let weight =
+                        |text: &&[u8]| float(text).ok_or(Failure::new("ERR weight value is not a float"));
+                    options.weights = rest[..keys].iter().map(weight).collect::<Result<_>>()?;
+                    keys
+                }
+                () if has_scores && !rest.is_empty() && is(option, "aggregate") => {
+                    options.combine = match () {
+                        () if is(rest[0], "sum") => sum,
+                        () if is(rest[0], "min") => f64::min,
+                        () if is(rest[0], "max") => f64::max,
+                        () => return Err(Failure::SYNTAX),
+                    };
+                    1
+                }
+                () if !is_stored && !is_counted && is(option, "withscores") => {
+                    options.with_scores = true;
+                    0
+                }
+                () if is_counted && !rest.is_empty() && is(option, "limit") => {
+                    let limit = integer(rest[0]).ok().and_then(|limit| usize::try_from(limit).ok());
+                    options.limit = limit.ok_or(Failure::new("ERR LIMIT can't be negative"))?;
+                    1
+                }
+                () => return Err(Failure::SYNTAX),
+            };
+            args = &rest[used..];
+        }
+        Ok(options)
+    }
+}
+
+/// Adds scores. Redis defines that opposite infinities add up to 0.
+fn sum(one: f64, other: f64) -> f64 {
+    number(one + other)
+}
+
+const fn number(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}
+
+/// Members in the order of their scores.
+type Combined<'a> = Vec<(&'a [u8], f64)>;
+
+/// Computes a result from `numkeys key ... [options]`. Returns the members in the order of their scores.
+fn combine<'a>(
+    store: &'a Store,
+    command: &str,
+    args: &[&[u8]],
+    operation: Operation,
+    form: (bool, bool),
+) -> Result<(Combined<'a>, Options)> {
+    let count = integer(args[0])?;
+    if count < 1 {
+        return Err(Failure::from(format!("ERR at least 1 input key is needed for '{command}' command")));
+    }
+    let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
+    let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
+    let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
+    let options = Options::parse(rest, keys.len(), operation, form)?;
+    let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
+    if operation != Operation::Difference {
+        // The smallest first, as in Redis: the order of additions can change the last digit.
+        ordered::sort_by_key(&mut sources, |(source, _)| source.len());
+    }
+    let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
+    let weighted = |(source, weight): (Source<'a>, f64)| {
+        source.members().map(move |(member, score)| (member, number(score * weight)))
+    };
+    let (first, others) = sources.split_first().ok_or(Failure::SYNTAX)?;
+    match operation {
+        Operation::Union => {
+            for (member, score) in sources.iter().copied().flat_map(weighted) {
+                scores
+                    .entry(member)
+                    .and_modify(|known| *known = (options.combine)(*known, score))
+                    .or_insert(score);
+            }
+        }
+        Operation::Intersection => {
+            let common = weighted(*first).filter_map(|(member, score)| {
+                let mut more =
+                    others.iter().map(|(other, weight)| Some(number(other.score(member)? * weight)));
+                let score = more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
+                Some((member, score))
+            });
+            scores.extend(common.take(if options.limit == 0 { usize::MAX } else { options.limit }));
+        }
+        Operation::Difference => {
+            // Each key costs time in proportion to its own size at most.
+            let (mut removed, mut large, len) = (BTreeSet::new(), Vec::new(), first.0.len());
+            for (other, _) in others {
+                if other.len() < len / SMALLER {
+                    removed.extend(other.members().map(|(member, _)| member));
+                } else {
+                    large.push(other);
+                }
+            }
+            let is_elsewhere = |member: &[u8]| {
+                removed.contains(member) || large.iter().any(|other| other.score(member).is_some())
+            };
+            scores.extend(weighted(*first).filter(|(member, _)| !is_elsewhere(member)));
+        }
+    }
+    let mut members: Vec<_> = scores.into_iter().collect();
+    // The members are already sorted by name.
+    members.sort_by(|(_, one), (_, other)| one.partial_cmp(other).unwrap_or(Ordering::Equal));
+    Ok((members, options))
+}
+
+pub(crate) fn answer(
+    store: &Store,
+    command: &str,
+    arguments: Arguments<'_>,
+    operation: Operation,
+    out: &mut dyn Output,
+) -> Result {
+    let (members, options) = combine(store, command, arguments, operation, (false, false))?;
+    write_members(members.into_iter(), options.with_scores, out);
+    Ok(())
+}
+
+pub(crate) fn keep(
+    store: &mut Store,
+    command: &str,
+    arguments: Arguments<'_>,
+    operation: Operation,
+    out: &mut dyn Output,
+) -> Result {
+    let (members, _) = combine(store, command, &arguments[1..], operation, (true, false))?;
+    let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
+    store.keep_scores(arguments[0], &members, out)
+}
+
+pub(crate) fn zintercard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (members, _) = combine(store, "zintercard", arguments, Operation::Intersection, (false, true))?;
+    integer_of(members.len(), out);
+    Ok(())
+}

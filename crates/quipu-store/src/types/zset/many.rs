@@ -1,0 +1,274 @@
+//! The members of a sorted set that is too large for a [block](crate::types::Block).
+//!
+//! Most members have one written score, or the increments of one site. These take little memory, and [`Scalar`] holds all others.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use smallvec::SmallVec;
+
+use crate::causal::{Author, Dot, Incarnation};
+use crate::collections::Table;
+use crate::collections::block::COPIED;
+use crate::collections::order::Order;
+use crate::types::counter::tally::Packed;
+use crate::types::string::{Rule, Scalar, Written};
+
+#[derive(Clone)]
+pub(crate) struct Many {
+    pub(super) table: Table<Entry>,
+    /// The content of members that have no compact form, by cell.
+    others: BTreeMap<u32, Scalar>,
+    /// The cells of the members that have a score, by score and name.
+    pub(super) order: Order,
+    /// Number of members with increments.
+    pub(super) incremented: usize,
+}
+
+/// A member in 21 bytes.
+#[derive(Clone, Copy)]
+pub(crate) enum Entry {
+    /// One written score, and the change that wrote it.
+    Written(Rule, Origin, [u8; 8]),
+    /// The increments of one incarnation.
+    Increments(Packed),
+    /// The score of a member whose content is elsewhere, if it has one.
+    Other(Option<[u8; 8]>),
+}
+
+/// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, which is enough until the year 2109.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin([u8; 12]);
+
+const NUMBER: u32 = 40;
+const TIME: u32 = 42;
+
+impl Origin {
+    /// Returns `None` if a part does not fit.
+    fn new(dot: Dot, time: u64) -> Option<Self> {
+        let incarnation = u128::from(dot.incarnation()) << (NUMBER + TIME);
+        let all = incarnation | u128::from(dot.number()) << TIME | u128::from(time);
+        let [bytes @ .., 0, 0, 0, 0] = all.to_le_bytes() else { return None };
+        (dot.number() >> NUMBER == 0 && time >> TIME == 0).then_some(Self(bytes))
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "each part is masked or has the last bits")]
+    fn parts(self) -> (Dot, u64) {
+        let mut bytes = [0; 16];
+        bytes[..12].copy_from_slice(&self.0);
+        let all = u128::from_le_bytes(bytes);
+        let (low, high) = (all as u64, (all >> TIME) as u64);
+        let number = high & ((1 << NUMBER) - 1);
+        (Dot::new((high >> NUMBER) as Incarnation, number), low & ((1 << TIME) - 1))
+    }
+
+    fn dot(self) -> Dot {
+        self.parts().0
+    }
+}
+
+impl Entry {
+    /// Returns the compact form of a member's content, if it has one.
+    fn of(scalar: &Scalar) -> Self {
+        let written = scalar.one_score().and_then(|(dot, at, written)| Self::of_score(dot, at, written));
+        let increments =
+            || Some(Self::Increments(*scalar.tallies()?.first().filter(|_| scalar.parts().count() == 1)?));
+        written.or_else(increments).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
+    }
+
+    /// Returns the compact form of one written score, if it has one.
+    fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
+        Some(Self::Written(rule, Origin::new(dot, at)?, score.to_le_bytes()))
+    }
+
+    /// Returns the content of a member that has a compact form.
+    fn to_scalar(self) -> Option<Scalar> {
+        match self {
+            Self::Written(rule, origin, score) => {
+                let (dot, at) = origin.parts();
+                Some(Scalar::of_score(dot, at, Written { rule, score: f64::from_le_bytes(score) }))
+            }
+            Self::Increments(increments) => Some(Scalar::of_tallies(&[increments])),
+            Self::Other(_) => None,
+        }
+    }
+
+    /// Returns the score that readers see.
+    #[inline]
+    pub(crate) fn score(&self) -> Option<f64> {
+        match self {
+            Self::Written(.., score) => Some(f64::from_le_bytes(*score)),
+            #[expect(clippy::cast_precision_loss, reason = "the sum has 40 bits")]
+            Self::Increments(increments) => Some(increments.total() as f64),
+            Self::Other(score) => score.map(f64::from_le_bytes),
+        }
+    }
+}
+
+/// Reading.
+impl Many {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), incremented: 0 }
+    }
+
+    pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
+        self.table.get(member).and_then(Entry::score)
+    }
+
+    /// Returns the number of members for which `is_before` is true. They must come before all others.
+    pub(super) fn count(&self, is_before: impl Fn(&[u8], f64) -> bool) -> usize {
+        self.order.count(|cell| self.member(cell).is_some_and(|(name, score)| is_before(name, score)))
+    }
+
+    /// Returns the members in a range of ranks, with their scores.
+    pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
+        self.order.range(ranks).filter_map(|cell| self.member(cell))
+    }
+
+    #[inline]
+    fn member(&self, cell: u32) -> Option<(&[u8], f64)> {
+        let (name, entry) = self.table.at(cell)?;
+        Some((name, entry.score()?))
+    }
+
+    pub(super) fn scalar_at(&self, cell: u32) -> Option<Cow<'_, Scalar>> {
+        let own = self.table.at(cell)?.1.to_scalar();
+        own.map(Cow::Owned).or_else(|| self.others.get(&cell).map(Cow::Borrowed))
+    }
+
+    /// Returns the members in a range of cells, with all their content.
+    pub(super) fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+        self.table.range(cells).filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
+    }
+
+    /// Returns a member that has something else than one written score.
+    pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
+        let cell = if self.incremented > 0 { self.table.find(member)? } else { return None };
+        let (name, entry) = self.table.at(cell)?;
+        if matches!(entry, Entry::Written(..)) { None } else { Some((name, self.scalar_at(cell)?)) }
+    }
+
+    /// Returns true if a member has no compact form.
+    pub(super) fn is_other(&self, member: &[u8]) -> bool {
+        self.table.get(member).is_some_and(|entry| matches!(entry, Entry::Other(_)))
+    }
+
+    pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        let has = |entry: &Entry| match entry {
+            Entry::Written(_, origin, _) => test(origin.dot()),
+            Entry::Increments(increments) => test(increments.last()),
+            Entry::Other(_) => false,
+        };
+        self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
+    }
+
+    pub(super) fn size_at(&self, cell: u32) -> usize {
+        let size = self.others.get(&cell).map_or(COPIED, Scalar::size);
+        self.table.at(cell).map_or(0, |(name, _)| COPIED + name.len() + size)
+    }
+}
+
+/// Changes.
+impl Many {
+    pub(super) fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
+        let cell = self.table.find_or_insert(member, || Entry::Other(None));
+        self.change_at(cell, change);
+    }
+
+    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
+        let Some((_, entry)) = self.table.at(cell) else { return };
+        let mut scalar = entry.to_scalar().or_else(|| self.others.remove(&cell)).unwrap_or_default();
+        let had_increments = scalar.has_increments();
+        change(&mut scalar);
+        self.incremented =
+            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
+        let entry = Entry::of(&scalar);
+        self.set(cell, entry);
+        if scalar.is_empty() {
+            self.table.remove(cell);
+        } else if matches!(entry, Entry::Other(_)) {
+            self.others.insert(cell, scalar);
+        }
+    }
+
+    /// Changes the content of all members.
+    pub(super) fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
+        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
+            let Some((name, _)) = self.table.at(cell) else { continue };
+            let name = SmallVec::<[u8; 64]>::from_slice(name);
+            self.change_at(cell, |scalar| change(&name, scalar));
+        }
+    }
+
+    /// Replaces an entry, and moves the member to its place in the order.
+    fn set(&mut self, cell: u32, new: Entry) {
+        let Some((name, entry)) = self.table.at(cell) else { return };
+        let (old_score, new_score) = (entry.score(), new.score());
+        if old_score != new_score {
+            if let Some(score) = old_score {
+                let rank = self.count(is_before(score, name));
+                self.order.remove(rank);
+            }
+            if let Some(score) = new_score {
+                let rank = self.count(is_before(score, name));
+                self.order.insert(rank, cell);
+            }
+        }
+        if let Some(entry) = self.table.at_mut(cell) {
+            *entry = new;
+        }
+    }
+
+    /// Writes a score. Most often it replaces one that the author had seen, or there is none.
+    pub(super) fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) {
+        let cell = self.table.find_or_insert(member, || Entry::Other(None));
+        let is_simple = match self.table.at(cell) {
+            Some((_, Entry::Written(_, origin, _))) => {
+                let dot = origin.dot();
+                author.has_seen(dot) && (dot.incarnation() != author.dot.incarnation() || dot <= author.dot)
+            }
+            Some((_, Entry::Other(None))) => !self.others.contains_key(&cell),
+            _ => false,
+        };
+        match Entry::of_score(author.dot, time, written).filter(|_| is_simple) {
+            Some(entry) => self.set(cell, entry),
+            None => self.change_at(cell, |scalar| scalar.write(author, time, &written.to_bytes(), &[])),
+        }
+    }
+
+    /// Removes everything that the author had seen. Most often that is all, which takes little time.
+    pub(super) fn clear(&mut self, author: &Author<'_>) {
+        if self.has(&|dot| !author.has_seen(dot)) {
+            self.change_all(|_, scalar| scalar.clear(author, &[]));
+        } else {
+            (self.order, self.incremented) = (Order::default(), 0);
+            self.table.clear();
+            self.others.clear();
+        }
+    }
+}
+
+/// Returns a test for the members that come before one with this score and name.
+pub(super) fn is_before(score: f64, member: &[u8]) -> impl Fn(&[u8], f64) -> bool {
+    move |name, other| other < score || other == score && name < member
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn written_scores_are_small_and_come_back_as_they_were() {
+        let written = Written { rule: Rule::Greater, score: -0.1 };
+        for (incarnation, number, time) in [(0, 1, 0), ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1)] {
+            let dot = Dot::new(incarnation, number);
+            let scalar = Entry::of_score(dot, time, written).and_then(Entry::to_scalar).unwrap();
+            assert_eq!(scalar.one_score(), Some((dot, time, written)));
+        }
+        for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)] {
+            assert!(Entry::of_score(Dot::new(incarnation, number), time, written).is_none());
+        }
+        assert_eq!(size_of::<Entry>(), 21);
+    }
+}
