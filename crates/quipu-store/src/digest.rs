@@ -1,13 +1,16 @@
 //! The comparison of watched keys between two sites.
+//!
+//! A digest covers replies and not memory, so it is the same for all encodings and releases.
+//!
+//! Imports: `database`, `execute`, `ordered`, `protocol`, `store`.
 
-use crate::database::RESERVED;
-use crate::frame::Parsed;
+use crate::database::Database;
+use crate::execute::execute;
 use crate::ordered;
 use crate::protocol::{Output, Replies, Reply};
 use crate::store::Store;
-use crate::types::Change;
 
-/// Maximum number of entries of a [small](Store::is_small) key.
+/// Maximum number of entries of a [small](is_small) key.
 const MAX_SMALL_ENTRIES: i64 = 128;
 
 /// Maximum size of a small key's content, in bytes.
@@ -30,61 +33,40 @@ const READERS: [Reader; 7] = [
     (b"xrange", &[b"-", b"+"], usize::MAX),
 ];
 
-impl Store {
-    /// Returns a digest of what readers see under a stored name. Sites that show the same have the same one. This takes time in
-    /// proportion to the content.
-    pub fn digest(&mut self, name: &[u8]) -> [u8; 20] {
-        let mut digest = sha1_smol::Sha1::new();
-        for (reader, options, width) in READERS {
-            let mut replies = Replies::default();
-            self.execute(&[&[reader, name], options].concat(), &mut replies);
-            let parts = match replies.take().pop() {
-                Some(Reply::Array(parts)) => parts,
-                reply => reply.into_iter().collect(),
-            };
-            // Sites can list the same entries in different orders.
-            let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
-            ordered::sort(&mut entries);
-            let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
-            digest.update(&bytes);
-        }
-        digest.digest().bytes()
-    }
-
-    /// Returns true if the [digest](Store::digest) of a key is cheap. This takes constant time.
-    pub fn is_small(&mut self, name: &[u8]) -> bool {
-        let (mut length, mut size) = (Size::default(), Size::default());
-        self.execute(&[b"strlen", name], &mut length);
-        for counter in COUNTERS {
-            self.execute(&[counter, name], &mut size);
-        }
-        if size.count > MAX_SMALL_ENTRIES || usize::try_from(length.count).unwrap_or(0) > MAX_SMALL_BYTES {
-            return false;
-        }
-        for (reader, options, _) in READERS {
-            self.execute(&[&[reader, name], options].concat(), &mut size);
-        }
-        size.bytes <= MAX_SMALL_BYTES
-    }
-
-    /// Returns true if readers may see an older value of a key than at other sites with the same version.
-    pub fn lacks_value(&self, name: &[u8]) -> bool {
-        self.missing.contains(name)
-    }
-
-    /// Returns true if a frame can change what clients see under one of these stored names.
-    pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
-        let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
-        let affects = |change: &Change<'_>| match change {
-            Change::Home { .. } | Change::Result { .. } => false,
-            Change::Flush => true,
-            // The reserved key says which names belong to which database.
-            change => change.key() == RESERVED || names.contains(&change.key()),
+/// Returns a digest of what readers see under a stored name. Sites that show the same have the same one. This takes time in
+/// proportion to the content.
+pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
+    let mut digest = sha1_smol::Sha1::new();
+    for (reader, options, width) in READERS {
+        let mut replies = Replies::default();
+        execute(store, Database::STORED, &[&[reader, name], options].concat(), &mut replies);
+        let parts = match replies.take().pop() {
+            Some(Reply::Array(parts)) => parts,
+            reply => reply.into_iter().collect(),
         };
-        changes.iter().any(affects)
-            || std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)))
-                .any(|is_in| is_in)
+        // Sites can list the same entries in different orders.
+        let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
+        ordered::sort(&mut entries);
+        let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
+        digest.update(&bytes);
     }
+    digest.digest().bytes()
+}
+
+/// Returns true if the [digest](digest) of a key is cheap. This takes constant time.
+pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
+    let (mut length, mut size) = (Size::default(), Size::default());
+    execute(store, Database::STORED, &[b"strlen", name], &mut length);
+    for counter in COUNTERS {
+        execute(store, Database::STORED, &[counter, name], &mut size);
+    }
+    if size.count > MAX_SMALL_ENTRIES || usize::try_from(length.count).unwrap_or(0) > MAX_SMALL_BYTES {
+        return false;
+    }
+    for (reader, options, _) in READERS {
+        execute(store, Database::STORED, &[&[reader, name], options].concat(), &mut size);
+    }
+    size.bytes <= MAX_SMALL_BYTES
 }
 
 /// Measures replies without copying them.

@@ -1,43 +1,49 @@
-//! Commands as uses of their keys.
+//! The entry to the store's commands.
+//!
+//! Imports: `command`, `database`, `protocol`, `script`, `store`.
 
 use crate::command::Command;
-use crate::keyspace::Keyspace;
-use crate::protocol::{Arguments, Output, Result};
+use crate::database::Database;
+use crate::protocol::{Failure, Output};
+use crate::script::{DirectCaller, Script};
 use crate::store::Store;
 
-impl Store {
-    /// Executes a command with the names of keys as they are stored.
-    #[inline]
-    pub(crate) fn run_here(
-        &mut self,
-        command: &Command,
-        arguments: Arguments<'_>,
-        out: &mut dyn Output,
-    ) -> Result {
-        let result = (command.run)(self, arguments, out);
-        if self.keys.notes_uses()
-            && !command.peeks
-            && (!self.keys.uses.is_no_touch || command.name == "touch")
-        {
-            self.note_uses(command, arguments);
-        }
-        result
+/// Executes one command in a database, and writes the reply. `args[0]` is the command's name.
+///
+/// Errors are replies with the text that Redis uses. A command that fails changes nothing.
+pub fn execute(store: &mut Store, database: Database, args: &[&[u8]], out: &mut dyn Output) {
+    let Some((name, arguments)) = args.split_first() else { return };
+    match Command::find(name) {
+        None => out.error(&Failure::unknown_command(name, arguments).to_string()),
+        Some(command) => run(store, database, command, arguments, out),
     }
+}
 
-    /// Notes that a command has used its keys.
-    #[cold]
-    fn note_uses(&mut self, command: &Command, arguments: &[&[u8]]) {
-        if command.name == "restore" {
-            // It sets the time or the number of uses itself.
-            return;
-        }
-        // Other sites receive the change that a command has made.
-        let note = if command.writes { Keyspace::note_use } else { Keyspace::note_read };
-        if command.keys == (1, 1, 1) {
-            return note(&mut self.keys, arguments[0]);
-        }
-        for at in command.keys_in(arguments) {
-            note(&mut self.keys, arguments[at]);
-        }
+/// Executes a command that [`Command::find`] returned. A script runs to its end.
+#[inline]
+pub fn run(
+    store: &mut Store,
+    database: Database,
+    command: &Command,
+    arguments: &[&[u8]],
+    out: &mut dyn Output,
+) {
+    if command.is_script() && command.takes(arguments.len() + 1) {
+        run_script(store, database, command, arguments, out);
+    } else {
+        command.call(store, database, arguments, out);
+    }
+}
+
+fn run_script(
+    store: &mut Store,
+    database: Database,
+    command: &Command,
+    arguments: &[&[u8]],
+    out: &mut dyn Output,
+) {
+    match Script::begin(store, command, arguments) {
+        Ok(mut script) => while !script.run(&mut DirectCaller::new(store, database), out) {},
+        Err(error) => out.error(&error),
     }
 }

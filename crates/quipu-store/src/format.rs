@@ -30,3 +30,18 @@ pub(crate) const IDS: u8 = 5;
 
 /// The first format in which changes have times. They come from the headers of frames.
 pub(crate) const TIMED: u8 = 5;
+
+/// The first format whose releases know other databases than 0.
+pub(crate) const SEVERAL_DATABASES: u8 = 5;
+
+/// The first format in which the home of a prefix can be removed.
+pub(crate) const REMOVALS: u8 = 6;
+
+/// The first format with series.
+pub(crate) const SERIES: u8 = 6;
+
+/// The first format with patches.
+pub(crate) const PATCHES: u8 = 5;
+
+/// The first format with generations.
+pub(crate) const GENERATIONS: u8 = 6;

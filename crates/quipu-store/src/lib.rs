@@ -8,19 +8,19 @@
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
-//! use quipu_store::{Replies, Reply, Store};
+//! use quipu_store::{Database, Replies, Reply, Store, execute};
 //!
 //! let site = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
-//! paris.execute(&[b"INCRBY", b"likes", b"2"], &mut Replies::default());
-//! tokyo.execute(&[b"INCRBY", b"likes", b"3"], &mut Replies::default());
+//! execute(&mut paris, Database::STORED, &[b"INCRBY", b"likes", b"2"], &mut Replies::default());
+//! execute(&mut tokyo, Database::STORED, &[b"INCRBY", b"likes", b"3"], &mut Replies::default());
 //!
 //! // The host takes the changes out as frames, logs them, and sends them to the other sites.
 //! for frame in paris.take_frames() {
 //!     tokyo.receive(&frame.bytes)?;
 //! }
 //! let mut replies = Replies::default();
-//! tokyo.execute(&[b"GET", b"likes"], &mut replies);
+//! execute(&mut tokyo, Database::STORED, &[b"GET", b"likes"], &mut replies);
 //! assert_eq!(replies.take(), [Reply::Bulk(b"5".to_vec())]);
 //! # Ok::<(), quipu_store::FrameError>(())
 //! ```
@@ -73,6 +73,7 @@ mod blocking;
 mod causal;
 mod collections;
 mod command;
+mod compat;
 mod database;
 mod digest;
 mod execute;
@@ -84,6 +85,7 @@ mod number;
 pub mod ordered;
 mod protocol;
 mod replay;
+mod revisions;
 mod script;
 mod store;
 #[cfg(test)]
@@ -91,17 +93,28 @@ mod testing;
 mod types;
 mod varint;
 
-pub use blocking::Wanted;
+pub use blocking::{Wanted, with_places};
 pub use collections::LazyFree;
 pub use command::{COMMANDS, Command, takes, wrong_number};
-pub use database::{DATABASES, RESERVED};
+pub use database::{DATABASES, Database, RESERVED};
+pub use digest::{digest, is_small};
+pub use execute::{execute, run};
 pub use format::{FORMAT, HOMES, OLDEST};
-pub use frame::{Frame, FrameError, keys_of, results_of};
+pub use frame::{Frame, FrameError, affects, keys_of, results_of};
+pub use generic::homes::move_home;
+pub use keyspace::Keyspace;
 pub use number::parse_integer;
-pub use ordered as lean;
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};
-pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, split_by_key};
-pub use script::{Caller, Gauges, Hash, Script, ScriptLog};
+pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, replay, split_by_key, translate};
+pub use revisions::{Revisions, apply_revisions, set_shared};
+pub use script::{Caller, DirectCaller, Gauges, Script, run_function_command};
+pub use store::scripts::{Hash, Libraries, ScriptLog, Scripts};
 pub use store::{
-    Cursor, Forced, Home, LoadedSnapshot, Lookups, Order, Policy, Receipt, Revisions, Stale, Store,
+    Answers, Cursor, Eviction, EvictionOrder, Forced, Homes, LoadedSnapshot, Lookups, Outbox, Peers, Policy,
+    Receipt, Recent, Replay, Stale, Store, Tracking, Ttl, Watches,
 };
+pub use types::change::Home;
+pub use types::stock::writes::{give_stock, own_stocks, stock_of};
+pub use types::stock::{Directories, Stock};
+// The names of `compat.rs`.
+pub use {ordered as lean, store::EvictionOrder as Order};

@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use crate::{FORMAT, Replies, Reply, Store};
+use crate::{Database, FORMAT, Replies, Reply, Store, execute};
 
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
@@ -13,8 +13,13 @@ pub(crate) fn store(name: &str, incarnation: u64) -> Store {
 
 /// Returns the reply to a command.
 pub(crate) fn call(store: &mut Store, args: &[&[u8]]) -> Reply {
+    call_in(store, Database::STORED, args)
+}
+
+/// Returns the reply to a command in a database.
+pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(args, &mut replies);
+    execute(store, database, args, &mut replies);
     replies.take().remove(0)
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cap::Cap;
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, FORMAT, Replies, Store};
+use quipu_store::{Cursor, Database, FORMAT, Replies, Store, execute};
 
 #[global_allocator]
 static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
@@ -20,7 +20,7 @@ const KEYS: usize = 16_000;
 fn size_of_key(commands: &[&str]) -> usize {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
-    store.limit_recent(0);
+    store.recent.limit(0);
     let before = ALLOCATOR.allocated();
     for number in 0..KEYS {
         if number % 100 == 0 {
@@ -30,7 +30,7 @@ fn size_of_key(commands: &[&str]) -> usize {
         for command in commands {
             let command = command.replace("KEY", &format!("{number:08}"));
             let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            store.execute(&args, &mut Replies::default());
+            execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
     }
     store.take_frames().for_each(drop);
@@ -73,13 +73,13 @@ fn size_of_element(command: &str, other: &str) -> f64 {
     const ELEMENTS: usize = 30_000;
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
-    store.limit_recent(0);
+    store.recent.limit(0);
     let before = ALLOCATOR.allocated();
     for number in 0..ELEMENTS {
         store.set_time(1_700_000_000_000 + number as u64 / 3);
         for command in [&format!("{command}{number:08}"), other] {
             let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            store.execute(&args, &mut Replies::default());
+            execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
     }
@@ -112,7 +112,7 @@ fn an_entry_of_a_long_stream_takes_few_bytes_beside_its_content() {
 fn size_of_member(members: usize, grows: bool) -> usize {
     let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
     store.write_format(FORMAT);
-    store.limit_recent(0);
+    store.recent.limit(0);
     let mut rng = fastrand::Rng::with_seed(5);
     let before = ALLOCATOR.allocated();
     for number in 0..members {
@@ -121,7 +121,12 @@ fn size_of_member(members: usize, grows: bool) -> usize {
         }
         let points = if grows { number } else { rng.usize(..1_000_000_000) };
         let (points, member) = (points.to_string(), format!("{number:010}"));
-        store.execute(&[b"ZADD", b"z", points.as_bytes(), member.as_bytes()], &mut Replies::default());
+        execute(
+            &mut store,
+            Database::STORED,
+            &[b"ZADD", b"z", points.as_bytes(), member.as_bytes()],
+            &mut Replies::default(),
+        );
     }
     store.take_frames().for_each(drop);
     (ALLOCATOR.allocated() - before) / members
@@ -154,7 +159,7 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
         for number in 0..MEMBERS {
             let line = format!("{command} {}", what.replace('e', &format!("{number}-")));
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            store.execute(&args, &mut Replies::default());
+            execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
         let (mut from, mut chunks) = (Some(Cursor::default()), 0);

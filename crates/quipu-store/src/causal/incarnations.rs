@@ -195,6 +195,11 @@ impl Incarnations {
         self.ids[usize::from(incarnation)]
     }
 
+    /// Returns the id by which all sites know a change.
+    pub(crate) fn wire_id(&self, dot: Dot) -> (ReplicaId, u64) {
+        (self.id(dot.incarnation()), dot.number())
+    }
+
     /// Returns the index of an incarnation, and adds the incarnation if it is new.
     pub(crate) fn index_of(&mut self, id: ReplicaId) -> Incarnation {
         if let Some(index) = self.index.get(&id) {
@@ -306,7 +311,7 @@ impl Incarnations {
     }
 
     /// Returns the latest known change of each other incarnation, if `by` had not seen it in its latest frame.
-    pub(crate) fn news_for(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
+    pub(crate) fn newer_than_seen_by(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
         let row = self.seen_by(by);
         let entries = self.known.iter().enumerate();
         let newer = entries

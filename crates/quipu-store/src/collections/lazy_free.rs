@@ -7,15 +7,15 @@ pub(crate) const LARGE: usize = 1000;
 
 /// Large removed content. Dropping it frees the memory, which can take seconds.
 #[derive(Default)]
-pub struct LazyFree(Vec<Box<dyn Content>>);
+pub struct LazyFree(Vec<Box<dyn Garbage>>);
 
 /// Content of any type. A store that holds it can be shared between threads, as every other store.
-pub(crate) trait Content: Send + Sync + UnwindSafe + RefUnwindSafe {}
+pub(crate) trait Garbage: Send + Sync + UnwindSafe + RefUnwindSafe {}
 
-impl<T: Send + Sync + UnwindSafe + RefUnwindSafe> Content for T {}
+impl<T: Send + Sync + UnwindSafe + RefUnwindSafe> Garbage for T {}
 
 impl LazyFree {
-    pub(crate) fn add(&mut self, content: impl Content + 'static) {
+    pub(crate) fn add(&mut self, content: impl Garbage + 'static) {
         self.0.push(Box::new(content));
     }
 

@@ -1,16 +1,21 @@
-//! The commands: names, number of arguments, and implementation.
+//! The table of commands: the facts about each one, and its handler.
+//!
+//! - `names.rs`: the search by name. `positions.rs`: the keys among the arguments. `blocking.rs`: commands that wait.
+//! - `usage.rs`: the ways to call Quipu's own commands. `call.rs`: calling a handler.
+//!
+//! Imports: `database`, `generic`, `keyspace`, `protocol`, `store`, `types`.
 
+mod blocking;
+mod call;
 mod names;
 mod positions;
-mod scripts;
-pub(crate) mod usage;
+mod usage;
 
-use std::borrow::Cow;
-
+use crate::database::Database;
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
-use crate::keyspace::Content;
-use crate::protocol::{Arguments, Failure, Output, Result};
+use crate::protocol::{Arguments, Output, Result};
 use crate::store::Store;
+use crate::store::scripts::{ScriptKind, ScriptSource};
 use crate::types::counter::commands as counter;
 use crate::types::counter::commands::{once, sources, windows};
 use crate::types::hash::commands as hash;
@@ -19,8 +24,8 @@ use crate::types::list::commands as list;
 use crate::types::set::commands as set;
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands as stream;
+use crate::types::string::commands as string;
 use crate::types::string::commands::{bits, lcs};
-use crate::types::string::{Shown, commands as string};
 use crate::types::zset::commands as zset;
 use crate::types::zset::commands::geo::Form::{Radius, RadiusByMember, Search, SearchStore};
 use crate::types::zset::commands::geo::{search, search_only};
@@ -28,12 +33,23 @@ use crate::types::zset::commands::ranges::{By, count_range, range, remove_range}
 use crate::types::zset::commands::unions::Operation::{Difference, Intersection, Union};
 use crate::types::zset::commands::unions::{answer, keep};
 use crate::types::zset::commands::{geo, ranges, unions};
-use crate::types::{Kind, Typed};
 pub use usage::wrong_number;
 
-type Test = fn(&Store, Arguments<'_>) -> bool;
+type Test = fn(&Store, Database, Arguments<'_>) -> bool;
 
 type Run = fn(&mut Store, Arguments<'_>, &mut dyn Output) -> Result;
+
+type RunIn = fn(&mut Store, Database, Arguments<'_>, &mut dyn Output) -> Result;
+
+/// The implementation of a command. The keys among its arguments have their stored names.
+enum Handler {
+    /// A function that uses only the keys among its arguments.
+    Keys(Run),
+    /// A function that also finds keys by itself, in the database of its client.
+    Database(RunIn),
+    /// A script. It calls commands, so [`run`](crate::run) executes it.
+    Script(ScriptKind),
+}
 
 /// A command and its properties.
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
@@ -60,7 +76,7 @@ pub struct Command {
     pub event: Option<(char, &'static str)>,
     /// Says whether a call of the command runs at the home of its keys. Without it, the command runs at every site.
     home: Option<Test>,
-    pub(crate) run: Run,
+    handler: Handler,
 }
 
 const ONE: (i32, i32, i32) = (1, 1, 1);
@@ -70,9 +86,26 @@ const ALL: (i32, i32, i32) = (1, -1, 1);
 const ALL_BUT_LAST: (i32, i32, i32) = (1, -2, 1);
 const NO_KEYS: (i32, i32, i32) = (0, 0, 0);
 
-const fn read(name: &'static str, arity: i32, keys: (i32, i32, i32), run: Run) -> Command {
+const fn command(name: &'static str, arity: i32, keys: (i32, i32, i32), handler: Handler) -> Command {
     let (writes, grows, is_quick, pauses, peeks) = (false, false, false, false, false);
-    Command { name, arity, writes, grows, keys, is_quick, pauses, peeks, event: None, home: None, run }
+    Command { name, arity, writes, grows, keys, is_quick, pauses, peeks, event: None, home: None, handler }
+}
+
+const fn read(name: &'static str, arity: i32, keys: (i32, i32, i32), run: Run) -> Command {
+    command(name, arity, keys, Handler::Keys(run))
+}
+
+const fn read_in(name: &'static str, arity: i32, keys: (i32, i32, i32), run: RunIn) -> Command {
+    command(name, arity, keys, Handler::Database(run))
+}
+
+const fn write_in(name: &'static str, arity: i32, keys: (i32, i32, i32), run: RunIn) -> Command {
+    Command { writes: true, grows: true, ..read_in(name, arity, keys, run) }
+}
+
+const fn script(name: &'static str, source: ScriptSource, is_read_only: bool) -> Command {
+    let handler = Handler::Script(ScriptKind { source, is_read_only });
+    Command { writes: !is_read_only, ..command(name, -3, NO_KEYS, handler) }.pauses()
 }
 
 const fn write(name: &'static str, arity: i32, keys: (i32, i32, i32), run: Run) -> Command {
@@ -103,7 +136,7 @@ impl Command {
 
     /// Marks a command that runs at the home: it hands something out, says who was first, or decides in steps.
     const fn home(self) -> Self {
-        self.home_if(|_, _| true)
+        self.home_if(|_, _, _| true)
     }
 
     /// Marks a command of which some calls run at the home.
@@ -145,23 +178,23 @@ pub static COMMANDS: &[Command] = &[
         .home()
         .pauses(),
     write("copy", -3, TWO, keys::copy).event('g', "copy_to"),
-    read("dbsize", 1, NO_KEYS, databases::dbsize).quick(),
+    read_in("dbsize", 1, NO_KEYS, databases::dbsize).quick(),
     write("decr", 2, ONE, counter::decr).quick().event('$', "incrby"),
     write("decrby", 3, ONE, counter::decrby).quick().event('$', "incrby"),
     write("del", -2, ALL, keys::del).frees(),
     read("dump", 2, ONE, dump::dump),
-    write("eval", -3, NO_KEYS, scripts::eval).frees().home_if(scripts::can_write).pauses(),
-    read("eval_ro", -3, NO_KEYS, scripts::eval_ro).pauses(),
-    write("evalsha", -3, NO_KEYS, scripts::evalsha).frees().home_if(scripts::can_write).pauses(),
-    read("evalsha_ro", -3, NO_KEYS, scripts::evalsha_ro).pauses(),
+    script("eval", ScriptSource::Text, false).home_if(can_write),
+    script("eval_ro", ScriptSource::Text, true),
+    script("evalsha", ScriptSource::Hash, false).home_if(can_write),
+    script("evalsha_ro", ScriptSource::Hash, true),
     read("exists", -2, ALL, keys::exists).peeks(),
     write("expire", -3, ONE, expiry::expire).frees().quick().home_if(is_claim),
     write("expireat", -3, ONE, expiry::expireat).frees().quick().home_if(is_claim),
     read("expiretime", 2, ONE, expiry::expiretime).quick().peeks(),
-    write("fcall", -3, NO_KEYS, scripts::fcall).frees().home_if(scripts::can_function_write).pauses(),
-    read("fcall_ro", -3, NO_KEYS, scripts::fcall_ro).pauses(),
+    script("fcall", ScriptSource::Function, false).home_if(can_function_write),
+    script("fcall_ro", ScriptSource::Function, true),
     write("flushall", -1, NO_KEYS, databases::flushall).frees(),
-    write("flushdb", -1, NO_KEYS, databases::flushdb).frees(),
+    write_in("flushdb", -1, NO_KEYS, databases::flushdb).frees(),
     write("geoadd", -5, ONE, geo::geoadd).event('z', "zadd"),
     read("geodist", -4, ONE, geo::geodist),
     read("geohash", -2, ONE, geo::geohash),
@@ -200,7 +233,7 @@ pub static COMMANDS: &[Command] = &[
     write("incr", 2, ONE, counter::incr).quick().event('$', "incrby"),
     write("incrby", 3, ONE, counter::incrby).quick().event('$', "incrby"),
     write("incrbyfloat", 3, ONE, counter::incrbyfloat).quick().event('$', "incrbyfloat"),
-    read("keys", 2, NO_KEYS, keys::keys),
+    read_in("keys", 2, NO_KEYS, keys::keys),
     read("lcs", -3, TWO, lcs::lcs),
     read("lindex", 3, ONE, list::lindex),
     write("linsert", 5, ONE, list::linsert).event('l', "linsert"),
@@ -244,7 +277,7 @@ pub static COMMANDS: &[Command] = &[
     write("quipu.incrby", 5, ONE, once::incrby).quick().event('$', "incrby"),
     write("quipu.stock", -2, (2, 2, 1), stock::stock).quick().event('h', "hincrby").pauses(),
     write("quipu.window", -2, (2, 2, 1), windows::window).event('h', "hincrby"),
-    read("randomkey", 1, NO_KEYS, keys::randomkey),
+    read_in("randomkey", 1, NO_KEYS, keys::randomkey),
     write("rename", 3, TWO, keys::rename).frees().event('g', "rename_to").home(),
     write("renamenx", 3, TWO, keys::renamenx).frees().event('g', "rename_to").home(),
     write("restore", -4, ONE, dump::restore).event('g', "restore"),
@@ -260,7 +293,7 @@ pub static COMMANDS: &[Command] = &[
         .quick()
         .event('l', "rpush"),
     write("sadd", -3, ONE, set::sadd).event('s', "sadd"),
-    read("scan", -2, NO_KEYS, keys::scan),
+    read_in("scan", -2, NO_KEYS, keys::scan),
     read("scard", 2, ONE, set::scard).quick(),
     read("sdiff", -2, ALL, set::sdiff),
     write("sdiffstore", -3, ALL, set::sdiffstore).event('s', "sdiffstore"),
@@ -276,8 +309,8 @@ pub static COMMANDS: &[Command] = &[
     read("smembers", 2, ONE, set::smembers),
     read("smismember", -3, ONE, set::smismember),
     write("smove", 4, TWO, set::smove).frees().event('s', "sadd"),
-    write("sort", -2, ONE, sort::sort).event('l', "sortstore"),
-    read("sort_ro", -2, ONE, sort::sort_ro),
+    write_in("sort", -2, ONE, sort::sort).event('l', "sortstore"),
+    read_in("sort_ro", -2, ONE, sort::sort_ro),
     write("spop", -2, ONE, set::spop).frees().event('s', "spop").home(),
     read("srandmember", -2, ONE, set::srandmember),
     write("srem", -3, ONE, set::srem).frees().event('s', "srem"),
@@ -352,8 +385,19 @@ pub static COMMANDS: &[Command] = &[
 impl Command {
     /// Returns true if this call runs at the home of its keys.
     #[inline]
-    pub fn runs_at_home(&self, store: &Store, arguments: &[&[u8]]) -> bool {
-        self.home.is_some_and(|test| test(store, arguments))
+    pub fn needs_home(&self, store: &Store, database: Database, arguments: &[&[u8]]) -> bool {
+        self.home.is_some_and(|test| test(store, database, arguments))
+    }
+
+    /// Returns true if the command runs a script.
+    #[inline]
+    pub const fn is_script(&self) -> bool {
+        self.script().is_some()
+    }
+
+    /// Returns the kind of script that the command runs.
+    pub(crate) const fn script(&self) -> Option<ScriptKind> {
+        if let Handler::Script(kind) = self.handler { Some(kind) } else { None }
     }
 
     /// Returns true if some calls run at the home of their keys.
@@ -375,66 +419,17 @@ pub fn takes(arity: i32, args: usize) -> bool {
     if arity < 0 { args >= least } else { args == least }
 }
 
-impl Store {
-    /// Executes one command and writes the reply. `args[0]` is the command's name.
-    ///
-    /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
-    pub fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        let Some((name, arguments)) = args.split_first() else { return };
-        match Command::find(name) {
-            None => out.error(&Failure::unknown_command(name, arguments).to_string()),
-            Some(command) => self.run(command, arguments, out),
-        }
-    }
-
-    /// Executes a command that [`Command::find`] returned.
-    pub fn run(&mut self, command: &Command, arguments: &[&[u8]], out: &mut dyn Output) {
-        if !command.takes(arguments.len() + 1) {
-            out.error(&Failure::wrong_number(command.name).to_string());
-            return;
-        }
-        // A script has the names of its client's database.
-        let result = if self.databases.current == 0 || command.is_script() {
-            self.run_here(command, arguments, out)
-        } else {
-            let mut arguments = arguments.to_vec();
-            let names: Vec<_> =
-                command.keys_in(&arguments).map(|at| (at, self.name_of(arguments[at]))).collect();
-            for (at, name) in &names {
-                arguments[*at] = name;
-            }
-            self.run_here(command, &arguments, out)
-        };
-        if let Err(failure) = result {
-            out.error(&failure.to_string());
-        }
-    }
-
-    /// Returns the content of a key. Fails if readers see another kind.
-    pub(crate) fn of_kind(&self, key: &[u8], kind: Kind) -> Result<Option<Content<'_>>> {
-        match self.get(key) {
-            Some(content) if content.kind() != Some(kind) => Err(Failure::WRONG_TYPE),
-            content => Ok(content),
-        }
-    }
-
-    /// Returns the content of a key that readers see as type `T`. Fails if they see another type.
-    pub(crate) fn part<T: Typed>(&self, key: &[u8]) -> Result<Option<&T>> {
-        let content = self.of_kind(key, T::KIND)?;
-        Ok(content.and_then(Content::part))
-    }
-
-    pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
-        let content = self.of_kind(key, Kind::String)?;
-        Ok(content.and_then(|content| match content.shown(&self.incarnations) {
-            Shown::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
-            Shown::Text(bytes) => Some(Cow::Owned(bytes)),
-            other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),
-        }))
-    }
+/// Returns true if a home has decided the string under the first key.
+fn is_claim(store: &Store, database: Database, arguments: Arguments<'_>) -> bool {
+    arguments.first().is_some_and(|key| store.is_claim(&database.name_of(key)))
 }
 
-/// Returns true if a home has decided the string under the first key.
-fn is_claim(store: &Store, arguments: Arguments<'_>) -> bool {
-    arguments.first().is_some_and(|key| store.is_claim(&store.name_of(key)))
+/// Returns true unless the script says that it only reads.
+fn can_write(store: &Store, _: Database, arguments: Arguments<'_>) -> bool {
+    arguments.first().is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
+}
+
+/// Returns true unless the function says that it only reads.
+fn can_function_write(store: &Store, _: Database, arguments: Arguments<'_>) -> bool {
+    arguments.first().is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
 }

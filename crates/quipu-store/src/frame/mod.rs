@@ -1,4 +1,8 @@
 //! Frames: the changes that one site made between two moments at which it learned something from others.
+//!
+//! `increments.rs` has the compact encoding of increments at the end of a frame.
+//!
+//! Imports: `database`, `format`, `types`, `varint`.
 
 mod increments;
 
@@ -7,8 +11,8 @@ use std::fmt;
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
+use crate::database::RESERVED;
 use crate::format::{FORMAT, OLDEST};
-use crate::store::Store;
 use crate::types::Change;
 use increments::IncrementReader;
 pub(crate) use increments::{Batch, Increment, IncrementWriter};
@@ -133,23 +137,6 @@ pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8]
     })
 }
 
-impl Store {
-    /// Returns the format in which the store writes frames and snapshots.
-    pub const fn format(&self) -> u8 {
-        self.format
-    }
-
-    /// Lets the store write a format that every site can read. It never writes an older one afterwards, because its content
-    /// may need the newer one.
-    pub fn write_format(&mut self, format: u8) {
-        if format > self.format {
-            self.seal();
-            self.format = format;
-            self.note_time();
-        }
-    }
-}
-
 /// Returns the format with which bytes begin, if this program can read it.
 pub(crate) fn check_format(bytes: &[u8]) -> Result<u8, FrameError> {
     match bytes.first() {
@@ -189,19 +176,6 @@ impl<'a> Parsed<'a> {
     }
 }
 
-impl Header {
-    pub(crate) const fn new(
-        version: u8,
-        incarnation: ReplicaId,
-        first: u64,
-        (count, increments): (u64, u64),
-        time: u64,
-        seen: Vec<(ReplicaId, u64)>,
-    ) -> Self {
-        Self { version, incarnation, first, count, increments, time, seen }
-    }
-}
-
 impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -219,18 +193,41 @@ impl fmt::Display for FrameError {
 
 impl std::error::Error for FrameError {}
 
+/// Returns true if a frame can change what clients see under one of these stored names.
+pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
+    let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
+    let affects = |change: &Change<'_>| match change {
+        Change::Home { .. } | Change::Result { .. } => false,
+        Change::Flush => true,
+        // The reserved key says which names belong to which database.
+        change => change.key() == RESERVED || names.contains(&change.key()),
+    };
+    changes.iter().any(affects)
+        || std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)))
+            .any(|is_in| is_in)
+}
+
 #[cfg(test)]
 mod tests {
     use quipu_crdt::NodeName;
 
     use super::*;
+    use crate::Store;
 
     #[test]
     fn other_versions_of_the_format_are_refused() {
         let me = ReplicaId::new(NodeName::new("paris"), 1);
         for version in [OLDEST - 1, FORMAT + 1] {
-            let mut frame =
-                postcard::to_allocvec(&Header::new(FORMAT, me, 1, (1, 0), 0, Vec::new())).unwrap();
+            let mut frame = postcard::to_allocvec(&Header {
+                version: FORMAT,
+                incarnation: me,
+                first: 1,
+                count: 1,
+                increments: 0,
+                time: 0,
+                seen: Vec::new(),
+            })
+            .unwrap();
             let mut head = Store::new(me, 7).snapshot_head();
             (frame[0], head[0]) = (version, version);
             assert_eq!(Frame::from_bytes(frame), Err(FrameError::Version(version)));

@@ -3,7 +3,7 @@
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
 use super::keys::rename_key;
-use crate::database::{DATABASES, RESERVED};
+use crate::database::{DATABASES, Database, RESERVED, key_at};
 use crate::keyspace::{NEVER, Object};
 use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
 use crate::store::Store;
@@ -12,13 +12,24 @@ const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
 pub(crate) const SAME: Failure = Failure::new("ERR source and destination objects are the same");
 
 /// Parses the number of a database.
-pub(crate) fn database(text: &[u8]) -> Result<usize> {
+pub(crate) fn database_number(text: &[u8]) -> Result<usize> {
     usize::try_from(integer(text)?).ok().filter(|number| *number < DATABASES).ok_or(OUT_OF_RANGE)
 }
 
-pub(crate) fn dbsize(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) -> Result {
+/// Returns the stored name that the key with another stored name has in the database with a number.
+pub(super) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
+    let database = store.database(database_number(number)?).map_err(Failure::new)?;
+    Ok(database.name_of(key_at(name)).into_owned())
+}
+
+pub(crate) fn dbsize(
+    store: &mut Store,
+    database: Database,
+    _: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
     store.keys.count_hidden(usize::MAX);
-    integer_of(store.keys_here().0, out);
+    integer_of(store.len_of(database), out);
     Ok(())
 }
 
@@ -27,19 +38,24 @@ pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Out
     if !store.flush() {
         clear_all(store, None);
     }
-    store.watched.readers.note_all();
+    store.tracking.note_all();
     out.status("OK");
     Ok(())
 }
 
-pub(crate) fn flushdb(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn flushdb(
+    store: &mut Store,
+    database: Database,
+    mode: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
     check_mode(mode)?;
-    let place = store.databases.current;
-    let is_alone = store.keys.len() - usize::from(store.has(RESERVED)) == store.keys_here().0;
+
+    let is_alone = store.len() == store.len_of(database);
     if !(is_alone && store.flush()) {
-        clear_all(store, Some(place));
+        clear_all(store, Some(database.place()));
     }
-    store.watched.readers.note_all();
+    store.tracking.note_all();
     out.status("OK");
     Ok(())
 }
@@ -71,7 +87,7 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
 
 /// `MOVE key database`.
 pub(crate) fn move_key(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let to = store.name_in(database(arguments[1])?, arguments[0]).map_err(Failure::new)?;
+    let to = name_in(store, arguments[1], arguments[0])?;
     if to == arguments[0] {
         return Err(SAME);
     }
@@ -84,8 +100,8 @@ pub(crate) fn move_key(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
 pub(crate) fn swapdb(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let invalid =
         |text| move |failure: Failure| if failure == OUT_OF_RANGE { failure } else { Failure::new(text) };
-    let one = database(arguments[0]).map_err(invalid("ERR invalid first DB index"))?;
-    let other = database(arguments[1]).map_err(invalid("ERR invalid second DB index"))?;
+    let one = database_number(arguments[0]).map_err(invalid("ERR invalid first DB index"))?;
+    let other = database_number(arguments[1]).map_err(invalid("ERR invalid second DB index"))?;
     if one != other {
         store.swap(one, other).map_err(Failure::new)?;
     }

@@ -2,16 +2,22 @@
 //!
 //! `RESTORE` reads what Redis since 6.2 and Valkey have dumped. A dump has the simplest forms of Redis 7.0, which can restore it.
 
-use quipu_rdb::{Value, mark, open_dump, put_number, put_text, read_sketch, seal_dump};
+use quipu_rdb::{Value, open_dump, read_sketch, seal_dump};
 
-use super::keys::empty;
-use crate::keyspace::Content;
+use crate::format::{LISTS, SCORES, STREAMS};
+use crate::keyspace::put_content;
 use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
+use crate::types::hll::commands::add_registers;
 use crate::types::hll::sketch_of;
+use crate::types::list::writes::push_elements;
+use crate::types::set::writes::add_members;
+use crate::types::stock::writes::renew_stock;
 use crate::types::stream::PlainStream;
+use crate::types::stream::writes::{new_birth, write_stream};
 use crate::types::string::Rule;
-use crate::types::{Fields, Kind, List, Members, Shares, SortedSet, Stream};
+use crate::types::string::writes::write_string;
+use crate::types::zset::writes::write_scores;
 
 const BUSY: Failure = Failure::new("BUSYKEY Target key name already exists.");
 const DAMAGED: Failure = Failure::new("ERR DUMP payload version or checksum are wrong");
@@ -25,7 +31,7 @@ pub(crate) fn dump(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     match store.get(arguments[0]) {
         Some(content) => {
             let mut bytes = Vec::new();
-            store.dump_to(&mut bytes, &content, None);
+            put_content(&mut bytes, content, None, &store.incarnations);
             out.bulk(&seal_dump(bytes, VERSION));
         }
         None => out.null(),
@@ -33,105 +39,40 @@ pub(crate) fn dump(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-impl Store {
-    /// Adds the mark of a type, the key if a file needs it there, and the content as readers see it.
-    pub(crate) fn dump_to(&self, bytes: &mut Vec<u8>, content: &Content<'_>, key: Option<&[u8]>) {
-        let begin = |bytes: &mut Vec<u8>, kind| {
-            bytes.push(kind);
-            if let Some(key) = key {
-                put_text(bytes, key);
-            }
-        };
-        match content.kind() {
-            None | Some(Kind::String) => {
-                begin(bytes, mark::STRING);
-                put_text(bytes, &content.shown(&self.incarnations).to_bytes().unwrap_or_default());
-            }
-            Some(Kind::List) => {
-                let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));
-                begin(bytes, mark::LIST);
-                put_texts(bytes, &list.collect::<Vec<_>>());
-            }
-            Some(Kind::Set) => {
-                let set = content.part::<Members>().into_iter().flat_map(Members::names);
-                begin(bytes, mark::SET);
-                put_texts(bytes, &set.collect::<Vec<_>>());
-            }
-            Some(Kind::Hash) => {
-                let hash =
-                    content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(&self.incarnations));
-                let pairs: Vec<_> = hash.collect();
-                begin(bytes, mark::HASH);
-                put_number(bytes, pairs.len() as u64);
-                for (name, value) in pairs {
-                    put_text(bytes, name);
-                    put_text(bytes, &value);
-                }
-            }
-            Some(Kind::SortedSet) => {
-                let set = content.part::<SortedSet>().into_iter().flat_map(|set| set.range(0..usize::MAX));
-                let members: Vec<_> = set.collect();
-                begin(bytes, mark::SCORES);
-                put_number(bytes, members.len() as u64);
-                for (member, score) in members {
-                    put_text(bytes, member);
-                    bytes.extend(score.to_le_bytes());
-                }
-            }
-            Some(Kind::Stream) => {
-                begin(bytes, mark::STREAM_2);
-                content.part::<Stream>().map(Stream::dumped).unwrap_or_default().write_to(bytes);
-            }
-            Some(_) => {
-                begin(bytes, mark::STRING);
-                put_text(bytes, &content.part::<Shares>().map(Shares::to_bytes).unwrap_or_default());
-            }
+/// Fails if a value is empty, or some site cannot read its type yet.
+fn check_value(store: &Store, value: &Value) -> Result {
+    match value {
+        Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty() => {
+            Err(MALFORMED)
         }
-    }
-
-    /// Fails if a value is empty, or some site cannot read its type yet.
-    fn check_value(&self, value: &Value) -> Result {
-        match value {
-            Value::List(texts) | Value::Set(texts) | Value::SortedSet(texts, _) if texts.is_empty() => {
-                Err(MALFORMED)
-            }
-            Value::List(_) => self.needs_lists(),
-            Value::SortedSet(..) => self.needs_scores(),
-            Value::Stream(_) => self.check_streams(),
-            _ => Ok(()),
-        }
-    }
-
-    /// Writes a value under a key without content.
-    fn write_value(&mut self, key: &[u8], value: &Value) {
-        match value {
-            Value::String(text) => match read_sketch(text) {
-                Some(ranks) => self.add_registers(key, &sketch_of(&ranks)),
-                None => self.write(key, text, false),
-            },
-            Value::List(elements) => self.push_elements(key, false, &elements.iter().collect::<Vec<_>>()),
-            Value::Set(members) => self.add_members(key, &members.iter().collect::<Vec<_>>()),
-            Value::Hash(fields) => {
-                let mut fields = fields.iter();
-                while let (Some(field), Some(value)) = (fields.next(), fields.next()) {
-                    self.write_field(key, field, value);
-                }
-                self.renew_stock(key);
-            }
-            Value::SortedSet(members, scores) => {
-                let members = members.iter().zip(scores.iter().copied());
-                self.write_scores(key, Rule::Set, &members.collect::<Vec<_>>());
-            }
-            Value::Stream(stream) => PlainStream::of_dump(stream, self.new_birth()).write_to(self, key),
-        }
+        Value::List(_) => store.require(LISTS, "lists"),
+        Value::SortedSet(..) => store.require(SCORES, "sorted sets"),
+        Value::Stream(_) => store.require(STREAMS, "streams"),
+        _ => Ok(()),
     }
 }
 
-/// Adds texts after their number.
-fn put_texts(bytes: &mut Vec<u8>, texts: &[impl AsRef<[u8]>]) {
-    put_number(bytes, texts.len() as u64);
-    for text in texts {
-        put_text(bytes, text.as_ref());
+/// Writes a value under a key without content.
+fn write_value(store: &mut Store, key: &[u8], value: &Value) {
+    match value {
+        Value::String(text) => match read_sketch(text) {
+            Some(ranks) => add_registers(store, key, &sketch_of(&ranks)),
+            None => write_string(store, key, text, false),
+        },
+        Value::List(elements) => push_elements(store, key, false, &elements.iter().collect::<Vec<_>>()),
+        Value::Set(members) => add_members(store, key, &members.iter().collect::<Vec<_>>()),
+        Value::Hash(fields) => {
+            let mut fields = fields.iter();
+            while let (Some(field), Some(value)) = (fields.next(), fields.next()) {
+                store.write_field(key, field, value);
+            }
+            renew_stock(store, key);
+        }
+        Value::SortedSet(members, scores) => {
+            let members = members.iter().zip(scores.iter().copied());
+            write_scores(store, key, Rule::Set, &members.collect::<Vec<_>>());
+        }
+        Value::Stream(stream) => write_stream(store, key, &PlainStream::of_dump(stream, new_birth(store))),
     }
 }
 
@@ -147,14 +88,14 @@ pub(crate) fn restore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
         u64::try_from(integer(span)?).map_err(|_| Failure::new("ERR Invalid TTL value, must be >= 0"))?;
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
     // The source of a replay removes expired fields itself.
-    let now = if store.replay.is_running { 0 } else { store.now };
+    let now = if store.replay.is_running() { 0 } else { store.now() };
     let value = Value::read(content, version, now).ok_or(MALFORMED)?;
-    store.check_value(&value)?;
-    empty(store, key);
-    let expiry = if is_absolute { span } else { store.now.saturating_add(span) };
-    let expiry = store.held(expiry.min(i64::MAX.cast_unsigned()));
-    if span == 0 || expiry > store.now {
-        store.write_value(key, &value);
+    check_value(store, &value)?;
+    store.empty(key);
+    let expiry = if is_absolute { span } else { store.now().saturating_add(span) };
+    let expiry = store.replay.held(expiry.min(i64::MAX.cast_unsigned()));
+    if span == 0 || expiry > store.now() {
+        write_value(store, key, &value);
         if span > 0 {
             store.set_expiry(key, expiry);
         }
@@ -199,6 +140,7 @@ fn options_in(options: &[&[u8]]) -> Result<Options> {
 #[cfg(test)]
 mod tests {
     use fastrand::Rng;
+    use quipu_rdb::mark;
 
     use super::*;
     use crate::Reply;

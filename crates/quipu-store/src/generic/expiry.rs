@@ -6,7 +6,7 @@ use crate::keyspace::NEVER;
 use crate::protocol::{
     Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, integer, is,
 };
-use crate::store::{Store, real_expiry};
+use crate::store::{Store, Ttl, real_expiry};
 
 pub(crate) fn expire(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     set_expiry(store, arguments, SECONDS, "expire", out)
@@ -92,62 +92,36 @@ fn set_expiry(
     Ok(())
 }
 
-impl Store {
-    /// Returns the keys that expired after `since` and up to `until`, unless they were removed.
-    pub fn expired(&self, since: u64, until: u64) -> Vec<Vec<u8>> {
-        if since < until { self.keys.due(since, until).map(<[u8]>::to_vec).collect() } else { Vec::new() }
-    }
-
-    /// Sets an expiry. If the expiry has passed, the key is removed at once.
-    pub(crate) fn expire_at(&mut self, key: &[u8], expiry: u64) {
-        let expiry = self.held(expiry);
-        if expiry <= self.now() {
-            self.clear(key);
-        } else {
-            self.set_expiry(key, expiry);
-        }
-    }
-
-    /// Removes the expiry of a key. Returns false if there is none.
-    pub(crate) fn persist(&mut self, key: &[u8]) -> bool {
-        let has_expiry = self.get(key).is_some_and(|content| content.expiry() != NEVER);
-        if has_expiry {
-            self.set_expiry(key, NEVER);
-        }
-        has_expiry
-    }
-}
-
 pub(crate) fn persist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     out.integer(i64::from(store.persist(arguments[0])));
     Ok(())
 }
 
 pub(crate) fn ttl(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    tell(store, arguments, SECONDS, out)
+    reply_with_ttl(store, arguments, SECONDS, out)
 }
 
 pub(crate) fn pttl(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    tell(store, arguments, MILLIS, out)
+    reply_with_ttl(store, arguments, MILLIS, out)
 }
 
 pub(crate) fn expiretime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    tell(store, arguments, SECONDS_AT, out)
+    reply_with_ttl(store, arguments, SECONDS_AT, out)
 }
 
 pub(crate) fn pexpiretime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    tell(store, arguments, MILLIS_AT, out)
+    reply_with_ttl(store, arguments, MILLIS_AT, out)
 }
 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
-fn tell(store: &Store, arguments: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
-    let answer = match store.get(arguments[0]).map(crate::keyspace::content::Content::expiry) {
-        None => -2,
-        Some(NEVER) => -1,
-        Some(expiry) => {
+fn reply_with_ttl(store: &Store, arguments: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
+    let answer = match store.ttl(arguments[0]) {
+        Ttl::Missing => -2,
+        Ttl::Never => -1,
+        Ttl::Until(expiry) => {
             let from = if unit.from_now { store.now() } else { 0 };
-            let millis = i64::try_from(real_expiry(expiry).saturating_sub(from)).unwrap_or(i64::MAX);
+            let millis = i64::try_from(expiry.saturating_sub(from)).unwrap_or(i64::MAX);
             let half = if unit.from_now { unit.millis / 2 } else { 0 };
             millis.saturating_add(half) / unit.millis
         }

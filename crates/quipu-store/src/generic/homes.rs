@@ -1,14 +1,17 @@
 //! `QUIPU.HOME` and `QUIPU.FENCE`.
 
-use crate::database::{RESERVED, key_at};
-use crate::format::HOMES;
-use crate::protocol::{Arguments, Failure, Output, Result, is};
-use crate::store::{REMOVALS, Store};
+use crate::database::{Database, key_at};
+use crate::format::{HOMES, REMOVALS};
+use crate::protocol::{Arguments, Failure, Output, Result, Usage, is};
+use crate::store::Store;
+
+pub(crate) const HOME_USAGE: Usage<'_> =
+    Usage { name: "quipu.home", calls: &["[prefix site|NONE|REMOVE [FORCE]]"] };
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 
 /// Returns true if this call moves a home with its consent.
-pub(crate) fn moves(_: &Store, arguments: Arguments<'_>) -> bool {
+pub(crate) fn moves(_: &Store, _: Database, arguments: Arguments<'_>) -> bool {
     arguments.len() == 2
 }
 
@@ -22,27 +25,33 @@ pub(crate) fn home(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         }
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
-        _ => return Err(Failure::wrong_number("quipu.home")),
+        _ => return Err(HOME_USAGE.failure()),
     };
+    change_home(store, prefix, site, forced)?;
+    out.status("OK");
+    Ok(())
+}
+
+/// Moves or removes a home as `QUIPU.HOME prefix site` does. Fails with the error reply.
+pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result<(), String> {
+    change_home(store, prefix, site, false).map_err(|failure| failure.to_string())
+}
+
+fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
     let prefix = Some(key_at(prefix)).filter(|prefix| *prefix != b"*").unwrap_or_default();
-    if store.format() < HOMES {
-        return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no homes"));
-    }
+    store.require(HOMES, "homes")?;
     // A site can have this name.
     if is(site, "remove") && member(store, site).is_err() {
-        remove(store, prefix, forced)?;
-        out.status("OK");
-        return Ok(());
+        return remove(store, prefix, forced);
     }
     let site = if is(site, "none") { "" } else { member(store, site)? };
     if !(forced || site.is_empty() || store.is_present(site)) {
         return Err(Failure::new(NOT_LINKED));
     }
     if !forced {
-        store.check_clock_of(site)?;
+        store.peers.check_clock(site)?;
     }
     store.set_home(prefix, site, forced);
-    out.status("OK");
     Ok(())
 }
 
@@ -50,7 +59,7 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if prefix.is_empty() {
         return Err(Failure::new("ERR the home of * cannot be removed: NONE lets every site decide"));
     }
-    if !store.homes().contains_key(prefix) {
+    if !store.homes.all().contains_key(prefix) {
         return Err(Failure::new("ERR this prefix has no home of its own: QUIPU.HOME lists them"));
     }
     if store.format() < REMOVALS {
@@ -59,11 +68,11 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
         ));
     }
     let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
-    if !forced && store.home_above(prefix).is_some_and(|home| is_away(&home.site)) {
+    if !forced && store.homes.above(prefix).is_some_and(|home| is_away(&home.site)) {
         return Err(Failure::new(NOT_LINKED));
     }
-    if let Some(home) = store.home_above(prefix).filter(|_| !forced) {
-        store.check_clock_of(&home.site)?;
+    if let Some(home) = store.homes.above(prefix).filter(|_| !forced) {
+        store.peers.check_clock(&home.site)?;
     }
     store.remove_home(prefix, forced);
     Ok(())
@@ -85,8 +94,8 @@ pub(crate) fn fence(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 }
 
 fn list(store: &Store, out: &mut dyn Output) {
-    out.array(store.homes().len());
-    for (prefix, home) in store.homes() {
+    out.array(store.homes.all().len());
+    for (prefix, home) in store.homes.all() {
         out.array(2);
         out.bulk(if prefix.is_empty() { b"*" } else { prefix });
         out.bulk(if home.site.is_empty() { b"NONE" } else { home.site.as_bytes() });
@@ -94,12 +103,9 @@ fn list(store: &Store, out: &mut dyn Output) {
 }
 
 /// Returns the name of a site, if it is a member.
-fn member<'a>(store: &mut Store, site: &'a [u8]) -> Result<&'a str> {
-    let mut replies = crate::Replies::default();
-    store.execute(&[b"HEXISTS", RESERVED, site], &mut replies);
+fn member<'a>(store: &Store, site: &'a [u8]) -> Result<&'a str> {
     // Fields that begin with a zero byte are not sites.
-    let is_member =
-        site.first().is_some_and(|byte| *byte != 0) && replies.take() == [crate::Reply::Integer(1)];
+    let is_member = site.first().is_some_and(|byte| *byte != 0) && store.reserved_field(site).is_some();
     let name = std::str::from_utf8(site).ok().filter(|_| is_member);
     name.ok_or(Failure::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
 }

@@ -2,11 +2,20 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 
-use super::databases::{SAME, database};
+use super::databases::{SAME, name_in};
 use crate::collections::block::ENTRIES;
+use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Arguments, Failure, Output, Result, Scan, Scanned, fits, integer, integer_of, is};
 use crate::store::{Store, real_expiry};
+use crate::types::hll::commands::add_registers;
+use crate::types::list::writes::push_elements;
+use crate::types::set::writes::add_members;
+use crate::types::stock::writes::{check_stock_stays, renew_stock};
+use crate::types::stream::writes::write_stream;
+use crate::types::string::Rule;
+use crate::types::string::writes::write_string;
+use crate::types::zset::writes::write_scores;
 use crate::types::{AnyPart, ENTRY, Kind, Typed};
 
 pub(crate) fn del(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -32,16 +41,21 @@ pub(crate) fn type_of(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     Ok(())
 }
 
-pub(crate) fn randomkey(store: &mut Store, _: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (table, cells) = (store.keys.table(), store.cells_here());
+pub(crate) fn randomkey(
+    store: &mut Store,
+    database: Database,
+    _: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    let (table, cells) = (store.keys.table(), store.keys.cells_at(database.place()));
     let shows = |cell: &u32| {
-        table.at(*cell).is_some_and(|(name, _)| store.key_of(name).is_some() && store.get(name).is_some())
+        table.at(*cell).is_some_and(|(name, _)| database.key_of(name).is_some() && store.get(name).is_some())
     };
     let mut rng = store.rng.clone();
     let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
     // Nearly all keys are hidden or removed.
     let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
-    match cell.and_then(|cell| store.key_of(table.at(cell)?.0)) {
+    match cell.and_then(|cell| database.key_of(table.at(cell)?.0)) {
         Some(key) => out.bulk(key),
         None => out.null(),
     }
@@ -49,11 +63,20 @@ pub(crate) fn randomkey(store: &mut Store, _: Arguments<'_>, out: &mut dyn Outpu
     Ok(())
 }
 
-pub(crate) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn keys(
+    store: &mut Store,
+    database: Database,
+    arguments: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
     let matching =
-        |name| store.key_of(name).filter(|key| fits(arguments[0], key) && store.get(name).is_some());
-    let found: Vec<_> =
-        store.cells_here().from(0).filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect();
+        |name| database.key_of(name).filter(|key| fits(arguments[0], key) && store.get(name).is_some());
+    let found: Vec<_> = store
+        .keys
+        .cells_at(database.place())
+        .from(0)
+        .filter_map(|cell| matching(store.keys.table().at(cell)?.0))
+        .collect();
     out.array(found.len());
     for key in &found {
         out.bulk(key);
@@ -61,12 +84,18 @@ pub(crate) fn keys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-pub(crate) fn scan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn scan(
+    store: &mut Store,
+    database: Database,
+    arguments: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
     let mut scan = Scan::parse(arguments[0], &arguments[1..], Scanned::Keys)?;
-    let is_shown = |name: &[u8]| store.key_of(name).is_some() && store.get(name).is_some();
+    let is_shown = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
-    let (next, mut found) = scan.page(store.keys.table(), store.cells_here(), |name, _| is_shown(name));
+    let (next, mut found) =
+        scan.page(store.keys.table(), store.keys.cells_at(database.place()), |name, _| is_shown(name));
     if let Some(wanted) = scan.kind {
         found.retain(|(name, _)| {
             store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
@@ -74,7 +103,7 @@ pub(crate) fn scan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     }
     out.array(2);
     out.bulk(next.to_string().as_bytes());
-    let keys = found.into_iter().filter_map(|(name, _)| store.key_of(name));
+    let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
     let keys: Vec<_> = keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect();
     out.array(keys.len());
     for key in &keys {
@@ -175,15 +204,39 @@ impl Plain {
 
     /// Replaces the content of a key.
     pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
-        empty(store, key);
+        store.empty(key);
         match &self.value {
-            Value::String(value) => store.write(key, value, false),
-            Value::Other(part) => part.write_to(store, key),
+            Value::String(value) => write_string(store, key, value, false),
+            Value::Other(part) => write_part_to(store, key, part),
         }
-        store.renew_stock(key);
+        renew_stock(store, key);
         if self.expiry != NEVER {
             store.expire_at(key, real_expiry(self.expiry));
         }
+    }
+}
+
+/// Writes what readers see in a part under a key that has no value.
+fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
+    match part {
+        AnyPart::Hash(fields) => {
+            for (field, scalar) in fields.iter().filter(|(_, scalar)| scalar.is_alive()) {
+                let value = scalar.shown(&store.incarnations).to_bytes().unwrap_or_default();
+                store.write_field(key, field, &value);
+            }
+        }
+        AnyPart::Set(set) => add_members(store, key, &set.names().collect::<Vec<_>>()),
+        AnyPart::Sketch(shares) => add_registers(store, key, &shares.union()),
+        AnyPart::SortedSet(set) => {
+            write_scores(store, key, Rule::Set, &set.range(0..usize::MAX).collect::<Vec<_>>())
+        }
+        AnyPart::List(list) => {
+            push_elements(store, key, false, &list.range(0..usize::MAX).collect::<Vec<_>>())
+        }
+        AnyPart::Stream(stream) => write_stream(store, key, &stream.plain()),
+        AnyPart::Ids(_) => {}
+        #[cfg(test)]
+        AnyPart::Notes(notes) => crate::types::tests::write_notes(store, key, notes),
     }
 }
 
@@ -192,22 +245,14 @@ pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
     Plain::of(store, from).map(|content| content.write_to(store, to)).is_some()
 }
 
-/// Does the same, and removes the other key.
+/// Moves the content of a key to another one. Returns false if there is none.
 pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bool> {
-    store.check_stock_stays(from)?;
+    check_stock_stays(store, from)?;
     let exists = copy_key(store, from, to);
     if exists {
         store.clear(from);
     }
     Ok(exists)
-}
-
-/// Removes the content of a key, so that new content can follow.
-pub(crate) fn empty(store: &mut Store, key: &[u8]) {
-    if store.keys.table().find(key).is_some() {
-        store.clear(key);
-        store.refresh(key);
-    }
 }
 
 pub(crate) fn rename(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -236,8 +281,7 @@ pub(crate) fn copy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         match () {
             () if is(option, "replace") => replaces = true,
             () if is(option, "db") => {
-                let other = database(rest.next().ok_or(Failure::SYNTAX)?)?;
-                to = store.name_in(other, arguments[1]).map_err(Failure::new)?;
+                to = name_in(store, rest.next().ok_or(Failure::SYNTAX)?, arguments[1])?;
             }
             () => return Err(Failure::SYNTAX),
         }

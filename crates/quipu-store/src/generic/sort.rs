@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::database::RESERVED;
+use crate::database::{Database, RESERVED};
 use crate::keyspace::Content;
 use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, float, integer, integer_of, is};
 use crate::store::Store;
+use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
 use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 
@@ -19,6 +20,8 @@ const TOO_LARGE: Failure =
 
 /// The options of `SORT`.
 struct Sort<'a> {
+    /// The database of the keys that patterns name.
+    database: Database,
     /// The pattern of the keys with the values by which elements are compared.
     by: Option<&'a [u8]>,
     /// The patterns of the keys with the values of the reply.
@@ -30,8 +33,9 @@ struct Sort<'a> {
 }
 
 impl<'a> Sort<'a> {
-    fn parse(mut args: &[&'a [u8]], can_store: bool) -> Result<Self> {
+    fn parse(database: Database, mut args: &[&'a [u8]], can_store: bool) -> Result<Self> {
         let mut sort = Self {
+            database,
             by: None,
             gets: Vec::new(),
             limit: (0, -1),
@@ -82,7 +86,14 @@ impl<'a> Sort<'a> {
             return Ok(elements);
         }
         let elements = elements(content, |len| 0..len)?;
-        let elements = sorted(store, elements, by, self.is_alphabetic || keeps_order, self.is_descending)?;
+        let elements = sorted(
+            store,
+            self.database,
+            elements,
+            by,
+            self.is_alphabetic || keeps_order,
+            self.is_descending,
+        )?;
         Ok(elements.into_iter().skip(from).take(count).collect())
     }
 
@@ -94,7 +105,8 @@ impl<'a> Sort<'a> {
     ) -> impl Iterator<Item = Option<Cow<'b, [u8]>>> {
         elements.iter().flat_map(move |element| {
             let own = self.gets.is_empty().then_some(Some(Cow::Borrowed(*element)));
-            own.into_iter().chain(self.gets.iter().map(move |pattern| find(store, pattern, element)))
+            own.into_iter()
+                .chain(self.gets.iter().map(move |pattern| find(store, self.database, pattern, element)))
         })
     }
 
@@ -137,6 +149,7 @@ enum Weight<'a> {
 
 fn sorted<'a>(
     store: &'a Store,
+    database: Database,
     elements: Vec<&'a [u8]>,
     by: Option<&[u8]>,
     is_alphabetic: bool,
@@ -144,7 +157,8 @@ fn sorted<'a>(
 ) -> Result<Vec<&'a [u8]>> {
     let (mut weighed, mut copied) = (Vec::with_capacity(elements.len()), 0);
     for element in elements {
-        let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, pattern, element));
+        let value =
+            by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, database, pattern, element));
         let weight = if is_alphabetic {
             copied += if let Some(Cow::Owned(snapshot)) = &value { snapshot.len() } else { 0 };
             if copied > MAX_COPIED {
@@ -171,7 +185,7 @@ fn number(text: &[u8]) -> Result<f64> {
 
 /// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key, `->` comes before a
 /// field of a hash, and `#` stands for the element itself.
-fn find<'a>(store: &'a Store, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, [u8]>> {
+fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, [u8]>> {
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));
     }
@@ -183,7 +197,7 @@ fn find<'a>(store: &'a Store, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, 
     if key.starts_with(RESERVED) {
         return None;
     }
-    let key = store.name_of(&key);
+    let key = database.name_of(&key);
     match field {
         None => store.string(&key).ok()?,
         Some(field) => store.field(&key, field).ok()??.to_bytes(),
@@ -208,8 +222,13 @@ pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
     target
 }
 
-pub(crate) fn sort(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let sort = Sort::parse(&arguments[1..], true)?;
+pub(crate) fn sort(
+    store: &mut Store,
+    database: Database,
+    arguments: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    let sort = Sort::parse(database, &arguments[1..], true)?;
     let Some(target) = sort.target else { return sort.write(store, arguments[0], out) };
     let elements = sort.run(store, arguments[0])?;
     if !sort.gets.is_empty() {
@@ -222,12 +241,17 @@ pub(crate) fn sort(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         store.clear(target);
     }
     if !values.is_empty() {
-        store.push(target, false, &values.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
+        push_new(store, target, false, &values.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
     }
     integer_of(values.len(), out);
     Ok(())
 }
 
-pub(crate) fn sort_ro(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    Sort::parse(&arguments[1..], false)?.write(store, arguments[0], out)
+pub(crate) fn sort_ro(
+    store: &mut Store,
+    database: Database,
+    arguments: Arguments<'_>,
+    out: &mut dyn Output,
+) -> Result {
+    Sort::parse(database, &arguments[1..], false)?.write(store, arguments[0], out)
 }

@@ -34,7 +34,7 @@ impl Object {
 
     /// Returns a time after which something can be left that no site needs any more, or 0: hidden values beside newer ones,
     /// or marks.
-    pub(crate) fn lazy_free(&self) -> u64 {
+    pub(crate) fn cleanup_time(&self) -> u64 {
         if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
     }
 
@@ -101,6 +101,11 @@ impl Object {
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         let expired = self.expired.as_ref().is_some_and(|expired| expired.content.scalar.has(test));
         expired || self.scalar.has(test) || self.all_parts().any(|part| part.has(test))
+    }
+
+    /// Returns this object, and the one with the values that are set aside.
+    pub(crate) fn with_expired(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.expired.iter().map(|expired| &expired.content))
     }
 
     /// Returns the string, and the one that is set aside.

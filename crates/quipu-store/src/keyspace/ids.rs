@@ -1,24 +1,27 @@
 //! The counters that know ids, and the removal of old ones.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::Keyspace;
 use super::content::Content;
 use super::object::Object;
-use crate::causal::Dot;
+use crate::causal::{Dot, Incarnations};
+use crate::types::string::Shown;
+use crate::types::{Ids, Typed};
 
 /// Maximum number of counters that are examined at a time.
 const EXAMINED: usize = 100;
 
 /// The cells of the counters that know ids.
 #[derive(Default)]
-pub(super) struct Counting {
+pub(super) struct CountersWithIds {
     cells: BTreeSet<u32>,
     /// The next one to examine.
     next: u32,
 }
 
-impl Counting {
+impl CountersWithIds {
     /// Notes the content at a cell.
     #[inline]
     pub(super) fn note(&mut self, cell: u32, object: &Object) {
@@ -30,15 +33,15 @@ impl Counting {
 
 impl Keyspace {
     /// Returns true if some counters know ids.
-    pub(crate) fn has_ids(&self) -> bool {
-        !self.counting.cells.is_empty()
+    pub fn has_ids(&self) -> bool {
+        !self.with_ids.cells.is_empty()
     }
 
     /// Forgets some ids for whose increments `is_over` is true. Ids are examined several times within their `time`.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
         let cells: Vec<u32> =
-            self.counting.cells.range(self.counting.next..).take(EXAMINED).copied().collect();
-        self.counting.next = match cells.last() {
+            self.with_ids.cells.range(self.with_ids.next..).take(EXAMINED).copied().collect();
+        self.with_ids.next = match cells.last() {
             Some(last) if cells.len() == EXAMINED => last + 1,
             _ => 0,
         };
@@ -52,8 +55,50 @@ impl Keyspace {
                 self.change(cell, |object| object.forget_ids(now, is_over));
             }
             if ids(self).is_none() {
-                self.counting.cells.remove(&cell);
+                self.with_ids.cells.remove(&cell);
             }
         }
+    }
+}
+
+impl Object {
+    /// Returns the known ids. They are never hidden, even if they were set aside with the values of an earlier expiry.
+    pub(crate) fn ids(&self) -> Option<&Ids> {
+        self.all_parts().find_map(Ids::of)
+    }
+
+    /// Returns the string, as readers see it.
+    #[inline]
+    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
+        self.without_excluded(self.scalar.shown(incarnations))
+    }
+
+    /// Returns all concurrent values of the string, each as readers see it if it is the latest. They see the first.
+    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Cow<'_, [u8]>> {
+        let shown = self.scalar.candidates(incarnations).into_iter();
+        shown.filter_map(|shown| self.without_excluded(shown).to_bytes()).collect()
+    }
+
+    /// Subtracts the increments that do not count.
+    fn without_excluded<'a>(&self, shown: Shown<'a>) -> Shown<'a> {
+        if let Shown::Sum(sum) = &shown
+            && let Some(ids) = self.ids()
+            && ids.excludes()
+        {
+            return Shown::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot))));
+        }
+        shown
+    }
+
+    /// Forgets some ids whose increments are over.
+    pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
+        let strings: Vec<_> = self.strings().cloned().collect();
+        let sum_of = |dot| (0..).zip(&strings).find_map(|(at, string)| Some((at, string.sum_with(dot)?)));
+        self.change_all_parts(|part| {
+            if let Some(ids) = Ids::of_mut(part) {
+                ids.forget(now, is_over, &sum_of);
+            }
+        });
+        self.tidy();
     }
 }

@@ -242,14 +242,14 @@ mod tests {
     use quipu_crdt::{NodeName, ReplicaId};
 
     use super::LATEST;
-    use crate::{Replies, Store};
+    use crate::{Database, Replies, Store, execute};
 
     #[test]
     fn removing_counters_in_the_frame_that_increments_them_takes_linear_time() {
         const MANY: usize = 3 * LATEST;
         let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
         let call = |store: &mut Store, name: &[u8], key: usize| {
-            store.execute(&[name, key.to_string().as_bytes()], &mut Replies::default());
+            execute(store, Database::STORED, &[name, key.to_string().as_bytes()], &mut Replies::default());
         };
         (0..MANY).for_each(|key| call(&mut store, b"INCR", key));
         let mut searched = 0;
@@ -259,6 +259,6 @@ mod tests {
             call(&mut store, b"DEL", key);
         }
         assert!(searched <= 2 * MANY, "{searched} pending steps were looked at for {MANY} counters");
-        assert_eq!(store.remembered(), 0);
+        assert_eq!(store.keys.remembered(), 0);
     }
 }

@@ -1,13 +1,21 @@
-//! All keys, and what changes do to them.
+//! All keys of a store, and what changes do to them. The keyspace makes no changes of its own.
+//!
+//! - `content.rs`: the compact forms of a key's content. `object.rs`: the general form.
+//! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: hidden values beside newer ones.
+//! - `increments.rs`: the short path of counters. `ids.rs`: counters whose increments have ids.
+//! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must restart.
+//! - `rdb.rs`: content in the encoding of Redis.
+//!
+//! Imports: `causal`, `collections`, `database`, `frame`, `number`, `ordered`, `types`.
 
 pub(crate) mod content;
-mod counted;
 mod expired;
 mod expiries;
 mod ids;
 mod increments;
 mod moves;
 mod object;
+mod rdb;
 mod uses;
 
 use std::collections::BTreeSet;
@@ -17,6 +25,7 @@ use std::ops::Bound;
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::lazy_free::Garbage;
 use crate::collections::{Cells, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
@@ -24,9 +33,10 @@ use crate::types::{AnyChange, Change, Fields, Kind, List, Members, Part, SortedS
 pub(crate) use content::Content;
 use content::{Contents, Short};
 pub(crate) use expiries::{Expiry, NEVER};
-use ids::Counting;
-pub(crate) use moves::Moves;
+use ids::CountersWithIds;
+use moves::Moves;
 pub(crate) use object::{Image, MoreImage, Object};
+pub(crate) use rdb::put_content;
 pub(crate) use uses::Measure;
 use uses::Uses;
 
@@ -53,7 +63,7 @@ impl Count {
 }
 
 /// All keys of a store.
-pub(crate) struct Keyspace {
+pub struct Keyspace {
     table: Table<Short>,
     contents: Contents,
     /// The numbers of keys at each place.
@@ -64,12 +74,12 @@ pub(crate) struct Keyspace {
     /// The latest expiry that has passed, with its cell. Earlier than the time while many keys are still to be counted.
     counted: (u64, u32),
     /// The number of keys whose expiry has passed.
-    pub(crate) expired: u64,
+    expired: u64,
     /// The expiry and cell of each key that has an expiry.
     expiries: BTreeSet<(u64, u32)>,
     /// The same for keys with newer values than those that the expiry hides, or with marks.
     mixed: BTreeSet<(u64, u32)>,
-    counting: Counting,
+    with_ids: CountersWithIds,
     /// The cells of the counters whose latest increments by this site are not in a frame yet, with the sum before these increments.
     pending: Vec<(u32, i64)>,
     /// The same if a sum is no integer of 64 bits.
@@ -78,9 +88,9 @@ pub(crate) struct Keyspace {
     ahead: Vec<u32>,
     expected: u32,
     seed: u64,
-    pub(crate) lazy_free: LazyFree,
-    pub(crate) uses: Uses,
-    pub(crate) moves: Moves,
+    lazy_free: LazyFree,
+    uses: Uses,
+    moves: Moves,
 }
 
 impl Keyspace {
@@ -95,7 +105,7 @@ impl Keyspace {
             expired: 0,
             expiries: BTreeSet::new(),
             mixed: BTreeSet::new(),
-            counting: Counting::default(),
+            with_ids: CountersWithIds::default(),
             pending: Vec::new(),
             fractions: Vec::new(),
             ahead: Vec::new(),
@@ -153,8 +163,13 @@ impl Keyspace {
     }
 
     /// Returns the number of keys with an expiry.
-    pub(crate) fn expiring(&self) -> usize {
+    pub fn expiring(&self) -> usize {
         self.expiries.len()
+    }
+
+    /// Returns the time from which on keys count as expired.
+    pub(crate) const fn now(&self) -> u64 {
+        self.now
     }
 
     /// Returns the secret seed of the hashes.
@@ -195,8 +210,8 @@ impl Keyspace {
         self.content(key).filter(|content| content.expiry() > now)
     }
 
-    /// Finds the keys of the next commands. `args` are the first two arguments of each.
-    pub(crate) fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
+    /// Prefetches the keys of the next commands. `args` are the first two arguments of each.
+    pub fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
         self.table.find_all(args.clone().map(|[key, _]| key), &mut self.ahead);
         if self.ahead.len() > 1 {
             let mut contents = SmallVec::<[_; 32]>::new();
@@ -216,7 +231,7 @@ impl Keyspace {
 
     /// Expects the key of the command at `index` in the latest call of [`Keyspace::find_cells`].
     #[inline]
-    pub(crate) fn expect_cell(&mut self, index: usize) {
+    pub fn expect_cell(&mut self, index: usize) {
         self.expected = self.ahead.get(index).copied().unwrap_or(u32::MAX);
     }
 
@@ -350,7 +365,7 @@ impl Keyspace {
         let mut object = self.contents.take(*short);
         let (was_alive, expiry) = (object.kind().is_some(), object.expiry());
         let was_hidden = was_alive && (expiry, cell) <= self.counted;
-        let lazy_free = object.lazy_free();
+        let cleanup_time = object.cleanup_time();
         change(&mut object);
         let (is_alive, new_expiry) = (object.kind().is_some(), object.expiry());
         let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
@@ -367,13 +382,13 @@ impl Keyspace {
                 self.expiries.insert((new_expiry, cell));
             }
         }
-        if lazy_free != object.lazy_free() {
-            self.mixed.remove(&(lazy_free, cell));
-            if object.lazy_free() > 0 {
-                self.mixed.insert((object.lazy_free(), cell));
+        if cleanup_time != object.cleanup_time() {
+            self.mixed.remove(&(cleanup_time, cell));
+            if object.cleanup_time() > 0 {
+                self.mixed.insert((object.cleanup_time(), cell));
             }
         }
-        self.counting.note(cell, &object);
+        self.with_ids.note(cell, &object);
         if object.is_empty() {
             self.remove(cell);
         } else {
@@ -417,7 +432,7 @@ impl Keyspace {
     }
 
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
-    pub(crate) fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
+    fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
         let due = self.expiries.range((since.saturating_add(1), 0)..=(until, u32::MAX));
         let entries = due.filter_map(|(_, cell)| self.at(*cell));
         entries.filter(|(_, content)| content.is_alive()).map(|(name, _)| name)
@@ -445,8 +460,8 @@ impl Keyspace {
         self.expiries.range((from, 0)..).map(|(_, cell)| *cell)
     }
 
-    /// Returns the allocated memory that the next keys will use.
-    pub(crate) fn spare(&self) -> usize {
+    /// Returns the allocated memory that the next keys will use: that of removed ones, and what was reserved in advance.
+    pub fn spare_memory(&self) -> usize {
         self.table.spare() + self.contents.spare()
     }
 
@@ -466,6 +481,59 @@ impl Keyspace {
     pub(crate) fn first_expiry(&self) -> u64 {
         let first = self.expiries.first().into_iter().chain(self.mixed.first());
         first.map(|(expiry, _)| *expiry).min().unwrap_or(NEVER)
+    }
+
+    /// Returns the number of keys in memory, with removed ones whose removal is not known everywhere yet.
+    pub fn remembered(&self) -> usize {
+        self.table.len()
+    }
+
+    /// Returns the end of the cells in which keys can be.
+    pub fn end(&self) -> u32 {
+        u32::try_from(self.table.end()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the number of keys whose expiry has passed.
+    pub(crate) const fn count_expired(&self) -> u64 {
+        self.expired
+    }
+
+    pub(crate) const fn reset_expired(&mut self) {
+        self.expired = 0;
+    }
+
+    /// Returns the keys whose entries have moved to other cells.
+    pub(crate) const fn moves(&self) -> &Moves {
+        &self.moves
+    }
+
+    /// Returns the object under a key, even if it has expired.
+    pub(crate) fn object(&self, key: &[u8]) -> Option<&Object> {
+        self.content(key).and_then(Content::object)
+    }
+
+    /// Returns the keys that expired after `since` and up to `until`, unless they were removed.
+    pub fn expired(&self, since: u64, until: u64) -> Vec<Vec<u8>> {
+        if since < until { self.due(since, until).map(<[u8]>::to_vec).collect() } else { Vec::new() }
+    }
+
+    /// Leaves large content to the host, which frees it later.
+    pub(crate) fn free_later(&mut self, content: impl Garbage + 'static) {
+        self.lazy_free.add(content);
+    }
+
+    /// Takes large content that was removed. Freeing it can take seconds, so a host does that in another thread.
+    pub fn take_lazy_free(&mut self) -> LazyFree {
+        std::mem::take(&mut self.lazy_free)
+    }
+
+    /// Takes over the settings of a keyspace that this one replaces, and frees its content later.
+    pub(crate) fn take_place_of(&mut self, old: &mut Self) {
+        self.set_counting(old.counting());
+        if let Some(keys) = old.replace() {
+            old.free_later(keys);
+        }
+        self.lazy_free = old.take_lazy_free();
     }
 }
 

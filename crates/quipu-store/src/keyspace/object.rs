@@ -8,14 +8,13 @@ use std::ops::Range;
 
 use quipu_crdt::wire;
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
 use crate::collections::LazyFree;
 use crate::collections::block::COPIED;
-use crate::types::change::{FieldSum, SeenSum, known_sums};
+use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::tally::Packed;
 use crate::types::string::value::clock;
@@ -297,7 +296,7 @@ impl Object {
             }
             Change::Free { from, until, marks, increments, .. } => {
                 let is_marked = |dot: Dot| {
-                    let (incarnation, number) = (incarnations.id(dot.incarnation()), dot.number());
+                    let (incarnation, number) = incarnations.wire_id(dot);
                     marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
                 };
                 let is_old = |dot: Dot| (*from..*until).contains(&incarnations.time(dot)) && !is_marked(dot);
@@ -462,42 +461,31 @@ impl Object {
     }
 }
 
-impl Scalar {
-    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
-    pub(crate) fn apply(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        mark: u64,
-    ) {
-        match change {
-            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
-            Change::Fold { last: (incarnation, number), total, seen, .. } => {
-                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
-                let is_known =
-                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
-                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
-                    let new = (Dot::new(incarnation, *number), total.clone());
-                    let is_of_site =
-                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
-                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
-                }
-            }
-            Change::Write { time, value, seen, .. } => {
-                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
-            }
-            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
-            _ => {}
-        }
-    }
-}
-
 const fn untimed(expiry: &Expiry) -> (Dot, u64) {
     (expiry.dot, expiry.until)
 }
 
-/// Returns the sums of the scalar itself. They come before those of its fields.
-fn own_sums(sums: &[FieldSum<'_>]) -> SmallVec<[SeenSum; 1]> {
-    sums.iter().take_while(|(field, _)| field.is_none()).map(|(_, sum)| sum.clone()).collect()
+impl Object {
+    /// Adds the content that another store has under the same key.
+    pub(crate) fn merge(
+        &mut self,
+        mut other: Self,
+        sides: &Sides,
+        (incarnations, seed): (&Incarnations, u64),
+    ) {
+        for object in [&mut *self, &mut other] {
+            if let Some(expired) = object.expired.take() {
+                object.join(expired.content, seed);
+            }
+        }
+        self.scalar = self.scalar.merged(&other.scalar, sides);
+        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (incarnations, seed));
+        let ours = std::mem::take(&mut self.expiries);
+        let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
+        for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
+            self.expiries.add(expiry);
+        }
+        self.arrange(incarnations, seed);
+        self.tidy();
+    }
 }

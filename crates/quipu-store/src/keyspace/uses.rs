@@ -18,7 +18,7 @@ const BEGIN: u32 = 600 * (1 << 20) + 1;
 const MINUTE: u64 = 60_000;
 
 /// Maximum number of keys that other sites hear of at a time. The rest is left out, because a key that is read often comes again.
-const NEWS: usize = 1000;
+const MAX_RECENTLY_READ: usize = 1000;
 
 /// The count that a new key begins with, so that it is not removed before it can be used again. As in Redis.
 const NEW: u8 = 5;
@@ -37,17 +37,17 @@ pub(crate) enum Measure {
 
 /// The stamps of all cells. 0 stands for a key that was not used since the measure was chosen.
 pub(crate) struct Uses {
-    pub(crate) measure: Measure,
+    measure: Measure,
     /// How slowly counts grow, and the minutes after which an unused key's count falls by one. The names are those of Redis:
     /// `lfu-log-factor` and `lfu-decay-time`.
-    pub(crate) factor: u32,
-    pub(crate) decay: u32,
+    factor: u32,
+    decay: u32,
     /// True while commands do not count as uses.
-    pub(crate) is_no_touch: bool,
+    is_no_touch: bool,
     began: u64,
     blocks: Vec<Vec<u32>>,
     /// Keys that were read here, for the first time within a minute.
-    news: Vec<Vec<u8>>,
+    recently_read: Vec<Vec<u8>>,
     rng: fastrand::Rng,
 }
 
@@ -61,7 +61,7 @@ impl Uses {
             is_no_touch: false,
             began: 0,
             blocks: Vec::new(),
-            news: Vec::new(),
+            recently_read: Vec::new(),
             rng,
         }
     }
@@ -76,7 +76,7 @@ impl Uses {
             is_no_touch: self.is_no_touch,
             began: now,
             blocks: Vec::new(),
-            news: Vec::new(),
+            recently_read: Vec::new(),
             rng,
         }
     }
@@ -196,25 +196,31 @@ impl Keyspace {
         let before = self.uses.stamp(cell);
         self.uses.note(cell, self.now);
         let is_new = self.uses.minute_of(before) != self.uses.minute_of(self.uses.stamp(cell));
-        if is_new && self.uses.news.len() < NEWS {
-            self.uses.news.push(key.to_vec());
+        if is_new && self.uses.recently_read.len() < MAX_RECENTLY_READ {
+            self.uses.recently_read.push(key.to_vec());
         }
     }
 
-    /// Takes the keys that were read here lately, each with its count.
-    pub(crate) fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
-        let news = std::mem::take(&mut self.uses.news);
-        news.into_iter().map(|key| (self.frequency(&key), key)).map(|(count, key)| (key, count)).collect()
+    /// Takes the keys that were read here lately, each with its count, so that other sites do not evict them first.
+    pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
+        let recently_read = std::mem::take(&mut self.uses.recently_read);
+        recently_read
+            .into_iter()
+            .map(|key| (self.frequency(&key), key))
+            .map(|(count, key)| (key, count))
+            .collect()
     }
 
-    /// Notes that a key was read at another site, where it has this count.
-    pub(crate) fn note_read_elsewhere(&mut self, key: &[u8], count: u8) {
-        let Some(cell) = self.find(key) else { return };
-        if self.counts_uses() {
-            let count = self.uses.count(cell, self.now).max(count);
-            self.uses.set(cell, self.uses.counted(count, self.now));
-        } else {
-            self.uses.note(cell, self.now);
+    /// Notes that keys were read at another site, which has [taken](Self::take_read) them with these counts.
+    pub fn note_read_elsewhere(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
+        for (key, count) in keys {
+            let Some(cell) = self.find(key.as_ref()) else { continue };
+            if self.counts_uses() {
+                let count = self.uses.count(cell, self.now).max(*count);
+                self.uses.set(cell, self.uses.counted(count, self.now));
+            } else {
+                self.uses.note(cell, self.now);
+            }
         }
     }
 
@@ -243,5 +249,26 @@ impl Keyspace {
         if self.uses.stamp(cell) != 0 {
             self.uses.set(cell, 0);
         }
+    }
+
+    /// Returns how slowly counts of uses grow, and the minutes after which they fall by one.
+    pub const fn counting(&self) -> [u32; 2] {
+        [self.uses.factor, self.uses.decay]
+    }
+
+    /// Sets `lfu-log-factor` and `lfu-decay-time`.
+    pub const fn set_counting(&mut self, [factor, decay]: [u32; 2]) {
+        (self.uses.factor, self.uses.decay) = (factor, decay);
+    }
+
+    /// Makes the next commands leave the idle time and the frequency of their keys unchanged, as `CLIENT NO-TOUCH` does.
+    #[inline]
+    pub const fn set_no_touch(&mut self, is_on: bool) {
+        self.uses.is_no_touch = is_on;
+    }
+
+    /// Returns true while commands do not count as uses.
+    pub(crate) const fn is_no_touch(&self) -> bool {
+        self.uses.is_no_touch
     }
 }

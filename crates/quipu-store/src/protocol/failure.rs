@@ -41,7 +41,7 @@ impl Failure {
     }
 
     pub(crate) fn wrong_number(name: &str) -> Self {
-        Self(Cow::Owned(crate::command::wrong_number(name)))
+        format!("ERR wrong number of arguments for '{name}' command").into()
     }
 
     pub(crate) fn unknown_subcommand(command: &str, name: &[u8]) -> Self {

@@ -1,7 +1,9 @@
 //! The commands that a Redis or Valkey writes to its append-only file and sends to its replicas, translated for this store.
 //!
 //! Each command has had its effect at the source, so its conditions no longer matter. Options are recognized by their position:
-//! a key, field or value can have any name.
+//! a key, field or value can have any name. `streams.rs` has the commands for streams.
+//!
+//! Imports: `command`, `database`, `execute`, `number`, `protocol`, `store`, `types`.
 
 mod streams;
 #[cfg(test)]
@@ -10,10 +12,13 @@ mod tests;
 use std::borrow::Cow;
 
 use crate::command::Command;
-use crate::database::DATABASES;
+use crate::database::{DATABASES, Database};
+use crate::execute::run;
 use crate::number::Number;
 use crate::protocol::{Replies, Reply, float, is};
-use crate::store::Store;
+use crate::store::{Store, is_held};
+use crate::types::SortedSet;
+use streams::translate_stream;
 
 /// The reason for which the TTLs of hash fields are counted as left out.
 pub const FIELD_TTLS: &str = "expiry times of hash fields, which now never expire";
@@ -47,7 +52,7 @@ pub struct Translation<'a> {
     pub lacks: Option<&'static str>,
 }
 
-/// A command for [`Store::replay_call`].
+/// A command for [`Call::run`].
 #[derive(Debug)]
 pub struct Call<'a> {
     args: Args<'a>,
@@ -59,6 +64,29 @@ impl Call<'_> {
     /// Returns the name and the arguments.
     pub fn args(&self) -> Vec<&[u8]> {
         self.args.iter().map(|arg| &arg[..]).collect()
+    }
+
+    /// Executes the command. Its expiries are held until [`Store::release_expiries`].
+    ///
+    /// # Errors
+    /// The command's error, or the reason for which its result differs from the source's.
+    pub fn run(&self, store: &mut Store, database: Database) -> Result<(), String> {
+        let args = self.args();
+        let mut replies = Replies::default();
+        let Some((name, arguments)) = args.split_first() else { return Ok(()) };
+        // The arguments would make each unknown command a reason of its own.
+        let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
+        let command = Command::find(name).ok_or_else(unknown)?;
+        store.replay.set_running(!self.is_clients);
+        run(store, database, command, arguments, &mut replies);
+        store.replay.set_running(false);
+        match replies.take().pop() {
+            Some(Reply::Error(error)) => Err(error),
+            Some(Reply::Bulk(id)) if command.name == "xadd" && streams::is_renumbered(&args, &id) => {
+                Err(RENUMBERED.to_owned())
+            }
+            _ => Ok(()),
+        }
     }
 }
 
@@ -111,174 +139,152 @@ pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     }
 }
 
-impl Store {
-    /// Executes a command of the source in the current database.
-    ///
-    /// # Errors
-    /// The reason for which the result differs from the source's.
-    pub fn replay(&mut self, args: &[&[u8]]) -> Result<(), String> {
-        let mut result = Ok(());
-        for args in split_by_key(args) {
-            let Translation { calls, lacks } = self.translate(&args);
-            for call in &calls {
-                result = result.and(self.replay_call(call));
-            }
-            result = result.and(lacks.map_or(Ok(()), |reason| Err(reason.to_owned())));
+/// Executes a command of the source.
+///
+/// # Errors
+/// The reason for which the result differs from the source's.
+pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), String> {
+    let mut result = Ok(());
+    for args in split_by_key(args) {
+        let Translation { calls, lacks } = translate(store, database, &args);
+        for call in &calls {
+            result = result.and(call.run(store, database));
         }
-        result
+        result = result.and(lacks.map_or(Ok(()), |reason| Err(reason.to_owned())));
     }
+    result
+}
 
-    /// Translates a part of a [split](split_by_key) command, for the current content and database.
-    pub fn translate<'a>(&mut self, args: &[&'a [u8]]) -> Translation<'a> {
-        self.begin_replay();
-        let [name, key, ..] = args else { return Translation::of(args) };
-        let (name, stored) = (String::from_utf8_lossy(name).to_ascii_lowercase(), self.name_of(key));
-        let translation = self.translation(&name, &stored, args);
-        let mut translation = translation.unwrap_or_else(|| Translation::of(args));
-        if POSITIONAL.contains(&&*name) && self.note_on(&stored).is_some_and(|note| note.is_reordered) {
-            translation.lacks = Some(REORDERED);
-        }
-        let keeps_ttl = args.iter().skip(3).any(|option| is(option, "keepttl"));
-        if ["del", "unlink", "delex", "setnx"].contains(&&*name) || name == "set" && !keeps_ttl {
-            self.replay.forget(&stored);
-        }
-        if translation.lacks.is_none() && std::mem::take(&mut self.replay.has_overflowed) {
-            translation.lacks = Some(UNNOTED);
-        }
-        translation
+/// Translates a part of a [split](split_by_key) command, for the current content.
+pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -> Translation<'a> {
+    store.replay.begin();
+    let [name, key, ..] = args else { return Translation::of(args) };
+    let name = String::from_utf8_lossy(name).to_ascii_lowercase();
+    let stored = database.name_of(key);
+    let translation = rewrite(store, &name, &stored, args);
+    let mut translation = translation.unwrap_or_else(|| Translation::of(args));
+    if POSITIONAL.contains(&&*name) && store.replay.note_on(&stored).is_some_and(|note| note.is_reordered) {
+        translation.lacks = Some(REORDERED);
     }
+    let keeps_ttl = args.iter().skip(3).any(|option| is(option, "keepttl"));
+    if ["del", "unlink", "delex", "setnx"].contains(&&*name) || name == "set" && !keeps_ttl {
+        store.replay.forget(&stored);
+    }
+    if translation.lacks.is_none() && store.replay.take_overflow() {
+        translation.lacks = Some(UNNOTED);
+    }
+    translation
+}
 
-    /// Executes a translated command. Its expiries are held until [`Store::release_expiries`].
-    ///
-    /// # Errors
-    /// The command's error, or the reason for which its result differs from the source's.
-    pub fn replay_call(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let (args, mut replies) = (call.args(), Replies::default());
-        let Some((name, arguments)) = args.split_first() else { return Ok(()) };
-        // The arguments would make each unknown command a reason of its own.
-        let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
-        let command = Command::find(name).ok_or_else(unknown)?;
-        self.replay.is_running = !call.is_clients;
-        self.run(command, arguments, &mut replies);
-        self.replay.is_running = false;
-        match replies.take().pop() {
-            Some(Reply::Error(error)) => Err(error),
-            Some(Reply::Bulk(id)) if command.name == "xadd" && streams::is_renumbered(&args, &id) => {
-                Err(RENUMBERED.to_owned())
-            }
-            _ => Ok(()),
+/// Returns `None` if the command runs as it is. `name` is in lower case, and `stored` is the stored name of the first argument.
+fn rewrite<'a>(store: &Store, name: &str, stored: &[u8], args: &[&'a [u8]]) -> Option<Translation<'a>> {
+    let (key, rest) = (args[1], &args[2..]);
+    let renamed =
+        |name: &'static str, rest: &[&'a [u8]]| Translation::of(&[&[name.as_bytes(), key], rest].concat());
+    let replaced =
+        store.replay.note_on(stored).and_then(|note| note.expiry).filter(|_| !is_held(&store.keys, stored));
+    Some(match (name, rest) {
+        // The source has expired its value, and a client has given the key another TTL or value.
+        ("del" | "unlink", []) if replaced.is_some_and(|expiry| expiry <= store.now() + SKEW) => {
+            Translation::default()
         }
-    }
-
-    /// Returns `None` if the command runs as it is. `name` is in lower case, and `stored` is the stored name of the first argument.
-    fn translation<'a>(&self, name: &str, stored: &[u8], args: &[&'a [u8]]) -> Option<Translation<'a>> {
-        let (key, rest) = (args[1], &args[2..]);
-        let renamed = |name: &'static str, rest: &[&'a [u8]]| {
-            Translation::of(&[&[name.as_bytes(), key], rest].concat())
-        };
-        let replaced = self.note_on(stored).and_then(|note| note.expiry).filter(|_| !self.is_held(stored));
-        Some(match (name, rest) {
-            // The source has expired its value, and a client has given the key another TTL or value.
-            ("del" | "unlink", []) if replaced.is_some_and(|expiry| expiry <= self.now + SKEW) => {
-                Translation::default()
-            }
-            ("expire" | "pexpire" | "expireat" | "pexpireat" | "persist", _)
-                if replaced.is_some() && !self.has(stored) =>
-            {
-                Translation::lacking(GONE)
-            }
-            ("expire" | "pexpire" | "expireat" | "pexpireat", [_, ..]) => Translation::of(&args[..3]),
-            ("delex" | "delifeq", _) => renamed("DEL", &[]),
-            ("set", [value, options @ ..]) => self.translate_set(stored, key, value, options),
-            ("setnx", [_]) => renamed("SET", rest),
-            ("hsetnx", [_, _]) => renamed("HSET", rest),
-            ("renamenx", [_]) => renamed("RENAME", rest),
-            ("restore" | "restore-asking", _) => renamed("RESTORE", &[rest, &[b"REPLACE"]].concat()),
-            ("move", [database]) if number(database).is_some_and(|database| database >= DATABASES) => {
-                Translation { lacks: Some("ERR DB index is out of range"), ..renamed("DEL", &[]) }
-            }
-            // Redis 7 replicates `HINCRBYFLOAT` in this form.
-            ("hset", [_, _]) => self.translate_fields(stored, key, rest),
-            ("hsetex", _) => {
-                let (pairs, options) = listed(rest, "fields", 2)?;
-                let has_ttl =
-                    options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
-                Translation {
-                    lacks: has_ttl.then_some(FIELD_TTLS),
-                    ..self.translate_fields(stored, key, pairs)
-                }
-            }
-            ("hgetdel", _) => renamed("HDEL", listed(rest, "fields", 1)?.0),
-            ("hexpire" | "hexpireat" | "hpexpire" | "hpexpireat", _) => Translation::lacking(FIELD_TTLS),
-            // These change only a representation, or something that is not stored.
-            ("hpersist" | "pfcount" | "pfdebug", _) => Translation::default(),
-            ("xcfgset" | "xidmprecord", _) => Translation::lacking(PRODUCER_IDS),
-            ("zincrby", [by, member]) => self.translate_score(stored, key, by, member)?,
-            ("zadd", [options @ .., by, member])
-                if options
-                    .iter()
-                    .take(6)
-                    .take_while(|arg| float(arg).is_none())
-                    .any(|arg| is(arg, "incr")) =>
-            {
-                self.translate_score(stored, key, by, member)?
-            }
-            _ => return self.translate_stream(name, stored, args),
-        })
-    }
-
-    /// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`.
-    fn translate_set<'a>(
-        &self,
-        stored: &[u8],
-        key: &'a [u8],
-        value: &'a [u8],
-        mut options: &[&'a [u8]],
-    ) -> Translation<'a> {
-        let mut args = vec![b"SET", key, value];
-        while let [option, rest @ ..] = options {
-            let is_any = |names: &[&str]| names.iter().any(|name| is(option, name));
-            options = rest;
-            if is_any(&["ifeq", "ifne", "ifdeq", "ifdne"]) {
-                options = rest.get(1..).unwrap_or_default();
-            } else if !is_any(&["nx", "xx", "get"]) {
-                args.push(option);
+        ("expire" | "pexpire" | "expireat" | "pexpireat" | "persist", _)
+            if replaced.is_some() && !store.has(stored) =>
+        {
+            Translation::lacking(GONE)
+        }
+        ("expire" | "pexpire" | "expireat" | "pexpireat", [_, ..]) => Translation::of(&args[..3]),
+        ("delex" | "delifeq", _) => renamed("DEL", &[]),
+        ("set", [value, options @ ..]) => translate_set(store, stored, key, value, options),
+        ("setnx", [_]) => renamed("SET", rest),
+        ("hsetnx", [_, _]) => renamed("HSET", rest),
+        ("renamenx", [_]) => renamed("RENAME", rest),
+        ("restore" | "restore-asking", _) => renamed("RESTORE", &[rest, &[b"REPLACE"]].concat()),
+        ("move", [database]) if number(database).is_some_and(|database| database >= DATABASES) => {
+            Translation { lacks: Some("ERR DB index is out of range"), ..renamed("DEL", &[]) }
+        }
+        // Redis 7 replicates `HINCRBYFLOAT` in this form.
+        ("hset", [_, _]) => translate_fields(store, stored, key, rest),
+        ("hsetex", _) => {
+            let (pairs, options) = listed(rest, "fields", 2)?;
+            let has_ttl =
+                options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
+            Translation {
+                lacks: has_ttl.then_some(FIELD_TTLS),
+                ..translate_fields(store, stored, key, pairs)
             }
         }
-        let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
-        let increment = self.increment_of(stored, None, value).filter(|_| keeps_ttl);
-        Translation::of(&args).and_increment(&[b"INCRBYFLOAT", key], increment)
-    }
-
-    /// Translates a write of fields. A single field can be the result of an increment.
-    fn translate_fields<'a>(&self, stored: &[u8], key: &'a [u8], pairs: &[&'a [u8]]) -> Translation<'a> {
-        let write = Translation::of(&[&[b"HSET", key], pairs].concat());
-        let [field, value] = pairs else { return write };
-        write.and_increment(&[b"HINCRBYFLOAT", key, field], self.increment_of(stored, Some(field), value))
-    }
-
-    /// Returns the sum of the clients' increments, if the source's new value is a number.
-    fn increment_of(&self, stored: &[u8], field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
-        let sum = self.note_on(stored)?.increments.get(&field.map(<[u8]>::to_vec))?;
-        Number::parse(value).map(|_| sum)
-    }
-
-    /// Translates an increment of a score. Redis rounds each sum to a float, and this store does not.
-    fn translate_score<'a>(
-        &self,
-        stored: &[u8],
-        key: &'a [u8],
-        by: &'a [u8],
-        member: &'a [u8],
-    ) -> Option<Translation<'a>> {
-        let sum = self.scores(stored).ok()??.score(member)? + float(by)?;
-        if self.note_on(stored).is_some_and(|note| note.is_reordered) {
-            return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
+        ("hgetdel", _) => renamed("HDEL", listed(rest, "fields", 1)?.0),
+        ("hexpire" | "hexpireat" | "hpexpire" | "hpexpireat", _) => Translation::lacking(FIELD_TTLS),
+        // These change only a representation, or something that is not stored.
+        ("hpersist" | "pfcount" | "pfdebug", _) => Translation::default(),
+        ("xcfgset" | "xidmprecord", _) => Translation::lacking(PRODUCER_IDS),
+        ("zincrby", [by, member]) => translate_score(store, stored, key, by, member)?,
+        ("zadd", [options @ .., by, member])
+            if options.iter().take(6).take_while(|arg| float(arg).is_none()).any(|arg| is(arg, "incr")) =>
+        {
+            translate_score(store, stored, key, by, member)?
         }
-        let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
-        write.calls[0].args.push(Cow::Borrowed(member));
-        Some(write)
+        _ => return translate_stream(store, name, stored, args),
+    })
+}
+
+/// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`.
+fn translate_set<'a>(
+    store: &Store,
+    stored: &[u8],
+    key: &'a [u8],
+    value: &'a [u8],
+    mut options: &[&'a [u8]],
+) -> Translation<'a> {
+    let mut args = vec![b"SET", key, value];
+    while let [option, rest @ ..] = options {
+        let is_any = |names: &[&str]| names.iter().any(|name| is(option, name));
+        options = rest;
+        if is_any(&["ifeq", "ifne", "ifdeq", "ifdne"]) {
+            options = rest.get(1..).unwrap_or_default();
+        } else if !is_any(&["nx", "xx", "get"]) {
+            args.push(option);
+        }
     }
+    let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
+    let increment = increment_of(store, stored, None, value).filter(|_| keeps_ttl);
+    Translation::of(&args).and_increment(&[b"INCRBYFLOAT", key], increment)
+}
+
+/// Translates a write of fields. A single field can be the result of an increment.
+fn translate_fields<'a>(store: &Store, stored: &[u8], key: &'a [u8], pairs: &[&'a [u8]]) -> Translation<'a> {
+    let write = Translation::of(&[&[b"HSET", key], pairs].concat());
+    let [field, value] = pairs else { return write };
+    write.and_increment(&[b"HINCRBYFLOAT", key, field], increment_of(store, stored, Some(field), value))
+}
+
+/// Returns the sum of the clients' increments, if the source's new value is a number.
+fn increment_of<'a>(
+    store: &'a Store,
+    stored: &[u8],
+    field: Option<&[u8]>,
+    value: &[u8],
+) -> Option<&'a Number> {
+    let sum = store.replay.note_on(stored)?.increments.get(&field.map(<[u8]>::to_vec))?;
+    Number::parse(value).map(|_| sum)
+}
+
+/// Translates an increment of a score. Redis rounds each sum to a float, and this store does not.
+fn translate_score<'a>(
+    store: &Store,
+    stored: &[u8],
+    key: &'a [u8],
+    by: &'a [u8],
+    member: &'a [u8],
+) -> Option<Translation<'a>> {
+    let sum = store.part::<SortedSet>(stored).ok()??.score(member)? + float(by)?;
+    if store.replay.note_on(stored).is_some_and(|note| note.is_reordered) {
+        return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
+    }
+    let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
+    write.calls[0].args.push(Cow::Borrowed(member));
+    Some(write)
 }
 
 /// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` arguments. Returns the list and the options.

@@ -82,38 +82,36 @@ impl<'a, 'b> Options<'a, 'b> {
     }
 }
 
-impl Store {
-    /// Returns `None` if the command runs as it is.
-    pub(crate) fn translate_stream<'a>(
-        &self,
-        name: &str,
-        stored: &[u8],
-        args: &[&'a [u8]],
-    ) -> Option<Translation<'a>> {
-        let (key, rest) = (args[1], &args[2..]);
-        let stream = || self.stream(stored).ok().flatten();
-        match (name, rest) {
-            ("xadd", _) => {
-                let options = Options::parse(rest)?;
-                let new = *options.rest.first()?;
-                if options.has_producer && new == b"*" {
-                    // The source has recognized a duplicate.
-                    return Some(Translation::default());
-                }
-                // Clients may have added newer entries here.
-                let mut add = Translation::of(&[&[b"XADD", key, b"LATE"], options.rest].concat());
-                add.lacks = options.has_producer.then_some(PRODUCER_IDS);
-                trim(add, key, stream(), &options, id(new, 0).ok())
+/// Returns `None` if the command runs as it is.
+pub(crate) fn translate_stream<'a>(
+    store: &Store,
+    name: &str,
+    stored: &[u8],
+    args: &[&'a [u8]],
+) -> Option<Translation<'a>> {
+    let (key, rest) = (args[1], &args[2..]);
+    let stream = || store.part::<Stream>(stored).ok().flatten();
+    match (name, rest) {
+        ("xadd", _) => {
+            let options = Options::parse(rest)?;
+            let new = *options.rest.first()?;
+            if options.has_producer && new == b"*" {
+                // The source has recognized a duplicate.
+                return Some(Translation::default());
             }
-            ("xtrim", _) => {
-                let options = Options::parse(rest).filter(|options| options.rest.is_empty())?;
-                trim(Translation::default(), key, stream(), &options, None)
-            }
-            ("xdelex", _) => delete(key, stream(), None, rest),
-            ("xackdel", [group, rest @ ..]) => delete(key, stream(), Some(group), rest),
-            ("xnack", [group, mode, rest @ ..]) => give_back(key, stream()?, group, mode, rest),
-            _ => None,
+            // Clients may have added newer entries here.
+            let mut add = Translation::of(&[&[b"XADD", key, b"LATE"], options.rest].concat());
+            add.lacks = options.has_producer.then_some(PRODUCER_IDS);
+            trim(add, key, stream(), &options, id(new, 0).ok())
         }
+        ("xtrim", _) => {
+            let options = Options::parse(rest).filter(|options| options.rest.is_empty())?;
+            trim(Translation::default(), key, stream(), &options, None)
+        }
+        ("xdelex", _) => delete(key, stream(), None, rest),
+        ("xackdel", [group, rest @ ..]) => delete(key, stream(), Some(group), rest),
+        ("xnack", [group, mode, rest @ ..]) => give_back(key, stream()?, group, mode, rest),
+        _ => None,
     }
 }
 

@@ -1,5 +1,5 @@
 use crate::testing::{call, say, store};
-use crate::{RESERVED, Reply, Store};
+use crate::{Database, RESERVED, Reply, Store};
 
 const NOW: u64 = 1_000_000;
 
@@ -10,7 +10,7 @@ fn site(name: &str, incarnation: u64) -> Store {
 }
 
 fn replay(store: &mut Store, line: &str) -> Result<(), String> {
-    store.replay(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    crate::replay(store, Database::STORED, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
 }
 
 fn replay_all(store: &mut Store, lines: &str) {

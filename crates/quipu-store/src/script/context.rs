@@ -5,7 +5,6 @@ use std::time::Duration;
 use quipu_lua::{Call, Error, Host, Value, general};
 use smallvec::SmallVec;
 
-use super::flags::Flags;
 use super::library::{Function, NOT_LOADING, plain};
 use super::registry::Registry;
 use super::replies::LuaReply;
@@ -13,6 +12,7 @@ use super::{Caller, Gauges};
 use crate::command::Command;
 use crate::database::RESERVED;
 use crate::protocol::Output;
+use crate::store::scripts::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
 const WRONG_NUMBER: &str = "ERR Wrong number of args calling Redis command from script";
@@ -34,9 +34,8 @@ const MAX_SLICE: Duration = Duration::from_millis(20);
 /// Maximum memory that the commands of a script may add, as a multiple of the memory that it may use itself.
 const MAX_GROWTH: usize = 4;
 
-/// Maximum number of bytes of a message of `redis.log`, as in Redis, and of all messages that the host has not taken yet.
+/// Maximum number of bytes of a message of `redis.log`, as in Redis.
 const MAX_MESSAGE: usize = 1024;
-const MAX_LOG_BYTES: usize = 1 << 20;
 
 /// The value of `redis.REPL_ALL`.
 pub(super) const REPL_ALL: u8 = 3;
@@ -45,7 +44,7 @@ pub(super) const REPL_ALL: u8 = 3;
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
 pub(super) struct State {
-    pub(super) flags: Flags,
+    pub(super) flags: ScriptFlags,
     is_read_only: bool,
     /// True if the script has asked for the types of RESP3.
     pub(super) is_resp3: bool,
@@ -59,19 +58,9 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn new(flags: Flags, is_read_only: bool) -> Self {
+    pub(super) fn new(flags: ScriptFlags, is_read_only: bool) -> Self {
         Self { flags, is_read_only: is_read_only || flags.is_reader(), ..Self::default() }
     }
-}
-
-/// The messages of `redis.log` that the host has not taken yet.
-#[derive(Debug, Default)]
-pub struct ScriptLog {
-    /// The messages with their levels, from 0 for `LOG_DEBUG` to 3 for `LOG_WARNING`.
-    pub messages: Vec<(u8, String)>,
-    /// The number of messages for which there was no room.
-    pub dropped: u64,
-    bytes: usize,
 }
 
 /// The host of one part of a script.
@@ -143,7 +132,7 @@ impl<'a> Context<'a> {
             .caller
             .store()
             .scripts
-            .max_memory
+            .max_memory()
             .unwrap_or(usize::MAX)
             .clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
@@ -177,7 +166,7 @@ impl<'a> Context<'a> {
     fn memory(&mut self) -> usize {
         let allocated = self.gauges.and_then(|gauges| gauges.allocated);
         allocated.map_or_else(
-            || self.caller.store().unsent_memory(),
+            || self.caller.store().outbox.unsent_memory(),
             |allocated| usize::try_from(allocated()).unwrap_or(0),
         )
     }
@@ -286,13 +275,7 @@ impl<'a> Context<'a> {
         call.spend(COMMAND + 16 * text.len());
         // A line break would let a script forge other messages.
         let text = String::from_utf8_lossy(&text).replace(char::is_control, " ");
-        let log = &mut self.caller.store().scripts.log;
-        if log.bytes > MAX_LOG_BYTES {
-            log.dropped += 1;
-        } else {
-            log.bytes += ARG_OVERHEAD + text.len();
-            log.messages.push((level, text));
-        }
+        self.caller.store().scripts.log(level, text);
         Ok(())
     }
 }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use quipu_lua::{Machine, Program, Table, Value};
 
-use super::flags::Flags;
 use super::registry::Registry;
-use super::{Hash, MEMORY, library};
+use super::{MEMORY, library};
 use crate::protocol::Failure;
+use crate::store::scripts::{Hash, ScriptFlags};
 
 /// Maximum compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;
@@ -42,7 +42,7 @@ pub(super) struct Engine {
 pub(super) struct Parts {
     pub(super) machine: Machine,
     /// Programs by their hash, and whether they are libraries.
-    programs: BTreeMap<(Hash, bool), (Program, Flags)>,
+    programs: BTreeMap<(Hash, bool), (Program, ScriptFlags)>,
     next: Option<Program>,
     launcher: Program,
     /// The names `KEYS` and `ARGV`.
@@ -92,14 +92,19 @@ impl Engine {
 
 impl Parts {
     /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
-    fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<(Program, Flags), Failure> {
+    fn program(
+        &mut self,
+        hash: &Hash,
+        text: &[u8],
+        is_library: bool,
+    ) -> Result<(Program, ScriptFlags), Failure> {
         if let Some(known) = self.programs.get(&(*hash, is_library)) {
             return Ok(known.clone());
         }
         let (flags, name, kind) = if is_library {
-            (Flags::default(), LIBRARY, "function")
+            (ScriptFlags::default(), LIBRARY, "function")
         } else {
-            (Flags::of_script(text)?, NAME, "script (new function)")
+            (ScriptFlags::of_script(text)?, NAME, "script (new function)")
         };
         if self.programs.len() >= PROGRAMS || self.machine.memory() > MAX_PROGRAM_BYTES {
             self.forget_programs();
@@ -120,7 +125,7 @@ impl Parts {
     }
 
     /// Chooses the next script, and returns its flags. Fails with the error reply.
-    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<Flags, Failure> {
+    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<ScriptFlags, Failure> {
         let (program, flags) = self.program(hash, text, false)?;
         self.next = Some(program);
         Ok(flags)

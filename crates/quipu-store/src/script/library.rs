@@ -3,6 +3,7 @@
 use quipu_lua::{Call, Error, Machine, Native, Value};
 
 use super::context::REPL_ALL;
+use crate::store::scripts::hash;
 
 pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";
@@ -79,7 +80,7 @@ static FUNCTIONS: &[Native] = &[
         }
         let text = call.get(0).to_bytes().unwrap_or_default();
         call.spend(HASHING * (text.len() + 64));
-        let hash = super::hash(&text);
+        let hash = hash(&text);
         let hash = call.maker().text(&hash);
         call.give(hash);
         Ok(())

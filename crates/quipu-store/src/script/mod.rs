@@ -5,30 +5,33 @@
 //!
 //! Scripts leave nothing behind but their changes. The tables that they share cannot be changed, and each begins with the
 //! settings of the libraries. So one interpreter serves all stores of a thread.
+//!
+//! - `engine.rs`: the interpreter. `library.rs`: the table `redis`. `context.rs`: its functions that need the store.
+//! - `replies.rs`: replies as values of Lua, and back.
+//! - `functions.rs`: `FUNCTION` and `FCALL`. `registry.rs`: the functions that a library registers.
+//!
+//! Imports: `command`, `database`, `number`, `protocol`, `revisions`, `store`.
 
-mod cache;
 mod context;
 mod engine;
-mod flags;
 mod functions;
 mod library;
 mod registry;
 mod replies;
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use quipu_lua::Progress;
 
 use crate::command::Command;
+use crate::database::Database;
 use crate::protocol::{Failure, Output};
 use crate::store::Store;
-use cache::Cache;
-pub use context::ScriptLog;
+use crate::store::scripts::cache::Cache;
+use crate::store::scripts::{Hash, ScriptFlags, ScriptKind, ScriptSource, hash};
 use context::{Context, State};
 use engine::Engine;
-use flags::Flags;
-use functions::Libraries;
+pub use functions::run_function_command;
 use replies::{Types, reply};
 
 /// Maximum number of steps of a script. They take a few seconds.
@@ -55,22 +58,6 @@ const TOO_LONG: &str = "the script runs too long for a transaction, or for anoth
 /// Maximum number of bytes that a script may use.
 const MEMORY: usize = 64 << 20;
 
-/// The SHA1 hash of a script, in hexadecimal digits.
-pub type Hash = [u8; 40];
-
-/// The scripts that a store knows.
-#[derive(Default)]
-pub(crate) struct Scripts {
-    cache: Cache,
-    log: ScriptLog,
-    /// True while a script with the flag `allow-oom` runs.
-    allows_oom: bool,
-    /// The host's limit for all memory, if it has one.
-    max_memory: Option<usize>,
-    /// The libraries of functions, once they were needed after a change of the reserved key.
-    pub(crate) libraries: OnceLock<Libraries>,
-}
-
 /// The host's measures for the budgets of scripts. They decide only when a script pauses or is stopped.
 #[derive(Clone, Copy, Debug)]
 pub struct Gauges {
@@ -85,10 +72,8 @@ pub trait Caller {
     /// Returns the store.
     fn store(&mut self) -> &mut Store;
 
-    /// Executes a command of the store.
-    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
-        self.store().run(command, &args[1..], out);
-    }
+    /// Executes a command of the store, in the database of the script's client.
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output);
 
     /// Executes another command, if scripts can call it. Returns false otherwise.
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
@@ -127,9 +112,26 @@ pub trait Caller {
     }
 }
 
-impl Caller for Store {
+/// Executes the commands of a script in one database, without any checks of a host.
+pub struct DirectCaller<'a> {
+    store: &'a mut Store,
+    database: Database,
+}
+
+impl<'a> DirectCaller<'a> {
+    /// Creates a caller for a database of a store.
+    pub const fn new(store: &'a mut Store, database: Database) -> Self {
+        Self { store, database }
+    }
+}
+
+impl Caller for DirectCaller<'_> {
     fn store(&mut self) -> &mut Store {
-        self
+        self.store
+    }
+
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+        command.call(self.store, self.database, &args[1..], out);
     }
 }
 
@@ -143,117 +145,37 @@ pub struct Script {
     time: Duration,
 }
 
-/// Returns the hash of a script.
-pub(crate) fn hash(text: &[u8]) -> Hash {
-    let mut hash = [b'0'; 40];
-    hash.copy_from_slice(sha1_smol::Sha1::from(text).digest().to_string().as_bytes());
-    hash
-}
-
-/// Executes `EVAL` or a relative to its end.
-pub(crate) fn eval(
-    store: &mut Store,
-    arguments: &[&[u8]],
-    out: &mut dyn Output,
-    kind: Kind,
-) -> Result<(), Failure> {
-    let mut script = Script::begin(store, arguments, kind)?;
-    while !script.run(store, out) {}
-    Ok(())
-}
-
-/// The differences between `EVAL` and its relatives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Kind {
-    pub(crate) source: Source,
-    pub(crate) is_read_only: bool,
-}
-
-/// The first argument of a command that runs a script.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    Text,
-    Hash,
-    Function,
-}
-
-impl Kind {
-    fn of(command: &Command) -> Option<Self> {
-        let (name, is_read_only) = match command.name.strip_suffix("_ro") {
-            Some(name) => (name, true),
-            None => (command.name, false),
-        };
-        let source = match name {
-            "eval" => Source::Text,
-            "evalsha" => Source::Hash,
-            "fcall" => Source::Function,
-            _ => return None,
-        };
-        Some(Self { source, is_read_only })
-    }
-}
-
-impl Command {
-    /// Returns true if the command runs a script.
-    #[inline]
-    pub fn is_script(&self) -> bool {
-        self.keys.0 == 0 && (self.name.starts_with("eval") || self.name.starts_with("fcall"))
-    }
-}
-
-impl Store {
+impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
-    pub fn begin_script(&mut self, command: &Command, arguments: &[&[u8]]) -> Result<Script, String> {
-        let kind = Kind::of(command).ok_or_else(|| format!("ERR {} runs no script", command.name))?;
-        Script::begin(self, arguments, kind).map_err(|failure| failure.to_string())
+    pub fn begin(store: &mut Store, command: &Command, arguments: &[&[u8]]) -> Result<Self, String> {
+        let kind = command.script().ok_or_else(|| format!("ERR {} runs no script", command.name))?;
+        Self::of_kind(store, arguments, kind).map_err(|failure| failure.to_string())
     }
 
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
-    pub fn load_script(&mut self, text: &[u8]) -> Result<Hash, String> {
+    pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
-        let checked = Engine::take(&mut self.rng).prepare(&hash, text);
-        checked.and_then(|_| self.scripts.cache.load(hash, text)).map_err(|failure| failure.to_string())?;
+        let checked = Engine::take(&mut store.rng).prepare(&hash, text);
+        checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|failure| failure.to_string())?;
         Ok(hash)
     }
 
-    /// Returns true if a script with this hash is known.
-    pub fn has_script(&self, hash: &[u8]) -> bool {
-        self.script_text(hash).is_some()
-    }
-
-    /// Returns the text of a script.
-    pub fn script_text(&self, hash: &[u8]) -> Option<&[u8]> {
-        self.scripts.cache.find(hash).map(|(_, text)| text)
-    }
-
-    /// Returns the number of known scripts, and their bytes.
-    pub fn cached_scripts(&self) -> (usize, usize) {
-        self.scripts.cache.size()
-    }
-
     /// Forgets all scripts.
-    pub fn forget_scripts(&mut self) {
-        self.scripts.cache = Cache::default();
-        Engine::take(&mut self.rng).forget_programs();
+    pub fn forget_all(store: &mut Store) {
+        store.scripts.cache = Cache::default();
+        Engine::take(&mut store.rng).forget_programs();
     }
 
-    /// Sets the host's limit for all memory. No script may add more than that, unless it is less than a script's own memory.
-    pub const fn limit_scripts(&mut self, max_memory: Option<usize>) {
-        self.scripts.max_memory = max_memory;
+    /// Returns true if the script that a command runs has the flag `no-cluster`. `script` is the first argument.
+    pub fn refuses_cluster(store: &Store, command: &Command, script: &[u8]) -> bool {
+        command.script().is_some_and(|kind| store.script_flags(kind.source, script).has("no-cluster"))
     }
 
-    /// Takes the messages of `redis.log`.
-    pub fn take_script_log(&mut self) -> ScriptLog {
-        std::mem::take(&mut self.scripts.log)
-    }
-}
-
-impl Script {
-    fn begin(store: &mut Store, arguments: &[&[u8]], kind: Kind) -> Result<Self, Failure> {
+    fn of_kind(store: &mut Store, arguments: &[&[u8]], kind: ScriptKind) -> Result<Self, Failure> {
         let [script, count, rest @ ..] = arguments else { return Err(Failure::SYNTAX) };
         let count = crate::number::parse_integer(count).ok_or(match kind.source {
-            Source::Function => Failure::new("ERR Bad number of keys provided"),
-            Source::Text | Source::Hash => Failure::NOT_INTEGER,
+            ScriptSource::Function => Failure::new("ERR Bad number of keys provided"),
+            ScriptSource::Text | ScriptSource::Hash => Failure::NOT_INTEGER,
         })?;
         if count < 0 {
             return Err(Failure::new("ERR Number of keys can't be negative"));
@@ -262,11 +184,11 @@ impl Script {
             .ok()
             .and_then(|count| rest.split_at_checked(count))
             .ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
-        if kind.source == Source::Function {
+        if kind.source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), kind.is_read_only);
         }
         let mut engine = Engine::take(&mut store.rng);
-        let (hash, flags) = if kind.source == Source::Hash {
+        let (hash, flags) = if kind.source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(Failure::NO_SCRIPT)?;
             (hash, engine.prepare(&hash, text)?)
         } else {
@@ -280,7 +202,7 @@ impl Script {
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
-    fn new(engine: Engine, name: String, flags: Flags, is_read_only: bool) -> Result<Self, Failure> {
+    fn new(engine: Engine, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, Failure> {
         if is_read_only && flags.is_writer() {
             return Err(Failure::new("ERR Can not execute a script with write flag using *_ro command."));
         }
@@ -295,10 +217,12 @@ impl Script {
         now: Duration,
     ) -> Result<bool, quipu_lua::Error> {
         let store = caller.store();
-        (store.decisions.are_made, store.scripts.allows_oom) = (true, self.state.flags.allows_oom());
+        store.homes.set_deciding(true);
+        store.scripts.allow_oom(self.state.flags.allows_oom());
         let progress = self.engine.machine.run(&mut Context::new(caller, &mut self.state, now), steps);
         let store = caller.store();
-        (store.decisions.are_made, store.scripts.allows_oom) = (false, false);
+        store.homes.set_deciding(false);
+        store.scripts.allow_oom(false);
         progress.map(|progress| progress == Progress::Done)
     }
 

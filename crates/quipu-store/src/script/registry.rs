@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use quipu_lua::{Call, Error, Table, Value};
 
-use super::flags::bit_of;
-use super::functions::{Function, NAME, is_name};
+use super::functions::{NAME, is_name};
 use super::library::{NOT_LOADING, plain};
+use crate::store::scripts::{Function, bit_of};
 
 /// Maximum number of bytes of the names and descriptions of a library's functions.
 const MAX_BYTES: usize = 4 << 20;

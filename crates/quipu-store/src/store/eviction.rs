@@ -11,10 +11,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::Store;
-use super::watched::note_watched;
 use crate::database::RESERVED;
-use crate::keyspace::{Measure, NEVER};
+use crate::keyspace::{Keyspace, Measure, NEVER};
 
 /// Number of candidates that are remembered.
 const POOL: usize = 16;
@@ -29,14 +27,14 @@ pub enum Policy {
     #[default]
     None,
     /// All keys.
-    All(Order),
+    All(EvictionOrder),
     /// Those with an expiry.
-    Expiring(Order),
+    Expiring(EvictionOrder),
 }
 
 /// The order in which keys are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum EvictionOrder {
     /// First the key whose last use was the longest time ago.
     Idle,
     /// First the key that is used least often.
@@ -49,13 +47,13 @@ pub enum Order {
 
 const NAMES: [(&str, Policy); 8] = [
     ("noeviction", Policy::None),
-    ("allkeys-lru", Policy::All(Order::Idle)),
-    ("allkeys-lfu", Policy::All(Order::Rare)),
-    ("allkeys-random", Policy::All(Order::Random)),
-    ("volatile-lru", Policy::Expiring(Order::Idle)),
-    ("volatile-lfu", Policy::Expiring(Order::Rare)),
-    ("volatile-random", Policy::Expiring(Order::Random)),
-    ("volatile-ttl", Policy::Expiring(Order::Expiry)),
+    ("allkeys-lru", Policy::All(EvictionOrder::Idle)),
+    ("allkeys-lfu", Policy::All(EvictionOrder::Rare)),
+    ("allkeys-random", Policy::All(EvictionOrder::Random)),
+    ("volatile-lru", Policy::Expiring(EvictionOrder::Idle)),
+    ("volatile-lfu", Policy::Expiring(EvictionOrder::Rare)),
+    ("volatile-random", Policy::Expiring(EvictionOrder::Random)),
+    ("volatile-ttl", Policy::Expiring(EvictionOrder::Expiry)),
 ];
 
 impl FromStr for Policy {
@@ -77,7 +75,7 @@ impl fmt::Display for Policy {
 }
 
 /// The settings, and the candidates so far.
-pub(crate) struct Eviction {
+pub struct Eviction {
     policy: Policy,
     /// Number of keys that are looked at for each one that is removed.
     samples: usize,
@@ -91,83 +89,49 @@ impl Default for Eviction {
     }
 }
 
-impl Store {
+impl Eviction {
+    pub(super) fn new(policy: Policy, samples: usize) -> Self {
+        Self { policy, samples: samples.max(1), pool: Vec::new() }
+    }
+
     /// Returns the policy, and the number of keys that are looked at for each one that is removed.
     pub const fn policy(&self) -> (Policy, usize) {
-        (self.eviction.policy, self.eviction.samples)
+        (self.policy, self.samples)
     }
 
-    /// Sets the policy, and the number of keys that are looked at for each one that is removed.
-    pub fn set_policy(&mut self, policy: Policy, samples: usize) {
-        self.eviction = Eviction { policy, samples: samples.max(1), pool: Vec::new() };
-        self.keys.measure_uses(match policy {
+    /// Returns what the keyspace must note about the uses of keys.
+    pub(super) const fn measure(&self) -> Measure {
+        match self.policy {
             Policy::None => Measure::Nothing,
-            Policy::All(Order::Rare) | Policy::Expiring(Order::Rare) => Measure::Count,
+            Policy::All(EvictionOrder::Rare) | Policy::Expiring(EvictionOrder::Rare) => Measure::Count,
             // `OBJECT IDLETIME` shows the times with all other policies.
             _ => Measure::Time,
-        });
-    }
-
-    /// Returns how slowly counts of uses grow, and the minutes after which they fall by one.
-    pub const fn counting(&self) -> [u32; 2] {
-        [self.keys.uses.factor, self.keys.uses.decay]
-    }
-
-    /// Sets what [`Store::counting`] returns.
-    pub const fn set_counting(&mut self, [factor, decay]: [u32; 2]) {
-        (self.keys.uses.factor, self.keys.uses.decay) = (factor, decay);
-    }
-
-    /// Makes the next commands leave the idle time and the frequency of their keys unchanged, as `CLIENT NO-TOUCH` does.
-    #[inline]
-    pub const fn set_no_touch(&mut self, is_on: bool) {
-        self.keys.uses.is_no_touch = is_on;
-    }
-
-    /// Notes that another site has changed a key, and so uses it.
-    pub(crate) fn note_change(&mut self, key: &[u8]) {
-        note_watched(&mut self.watched, key);
-        if self.keys.notes_uses() {
-            self.keys.note_use(key);
         }
     }
 
-    /// Takes the keys that were read here lately, each with a count, so that other sites do not remove them first.
-    pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
-        self.keys.take_read()
-    }
-
-    /// Notes that keys were read at another site, which has [taken](Store::take_read) them with these counts.
-    pub fn note_read_elsewhere(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
-        for (key, count) in keys {
-            self.keys.note_read_elsewhere(key.as_ref(), *count);
-        }
-    }
-
-    /// Removes a key that the policy allows, and returns its stored name. Returns `None` if there is none.
-    pub fn evict(&mut self) -> Option<Vec<u8>> {
-        let cell = match self.eviction.policy {
-            Policy::None => return None,
-            Policy::Expiring(_) if self.keys.expiring() == 0 => return None,
-            Policy::All(Order::Random) | Policy::Expiring(Order::Random) => self.sample()?,
-            Policy::Expiring(Order::Expiry) => {
-                self.keys.next_to_expire(0).find(|cell| self.may_evict(*cell))?
+    /// Returns the cell of the next key to remove, if the policy allows any.
+    pub(super) fn choose(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
+        match self.policy {
+            Policy::None => None,
+            Policy::Expiring(_) if keys.expiring() == 0 => None,
+            Policy::All(EvictionOrder::Random) | Policy::Expiring(EvictionOrder::Random) => {
+                self.sample(keys, rng)
             }
-            Policy::All(_) | Policy::Expiring(_) => self.best()?,
-        };
-        let name = self.keys.at(cell)?.0.to_vec();
-        self.clear(&name);
-        self.lookups.evicted += 1;
-        Some(name)
+            Policy::Expiring(EvictionOrder::Expiry) => {
+                keys.next_to_expire(0).find(|cell| self.may_evict(keys, *cell))
+            }
+            Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
+        }
     }
 
     /// Returns the first candidate after a few further keys were looked at.
-    fn best(&mut self) -> Option<u32> {
+    fn best(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut last = None;
-        for _ in 0..self.eviction.samples {
-            let Some(cell) = self.sample() else { break };
+        for _ in 0..self.samples {
+            let Some(cell) = self.sample(keys, rng) else { break };
             last = Some(cell);
-            let (rank, pool) = (self.keys.rank(cell), &mut self.eviction.pool);
+            let rank = keys.rank(cell);
+            let pool = &mut self.pool;
             if pool.iter().any(|(_, other)| *other == cell) {
                 continue;
             }
@@ -179,9 +143,9 @@ impl Store {
                 pool.insert(at, (rank, cell));
             }
         }
-        while let Some((rank, cell)) = self.eviction.pool.pop() {
+        while let Some((rank, cell)) = self.pool.pop() {
             // The key may have been used since, or the cell has another one.
-            if self.keys.rank(cell) <= rank && self.may_evict(cell) {
+            if keys.rank(cell) <= rank && self.may_evict(keys, cell) {
                 return Some(cell);
             }
         }
@@ -190,45 +154,28 @@ impl Store {
     }
 
     /// Returns a random key that may be removed.
-    fn sample(&mut self) -> Option<u32> {
-        let mut rng = self.rng.fork();
-        let table = self.keys.table();
-        let is_dense =
-            matches!(self.eviction.policy, Policy::All(_)) || self.keys.expiring() > table.len() / LOOKS;
+    fn sample(&self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
+        let mut rng = rng.fork();
+        let table = keys.table();
+        let is_dense = matches!(self.policy, Policy::All(_)) || keys.expiring() > table.len() / LOOKS;
         let looks = if is_dense { LOOKS } else { 0 };
-        let found = (0..looks).filter_map(|_| table.random(&mut rng)).find(|cell| self.may_evict(*cell));
+        let found =
+            (0..looks).filter_map(|_| table.random(&mut rng)).find(|cell| self.may_evict(keys, *cell));
         found.or_else(|| {
             // Few keys have an expiry. A near one is as likely as a distant one, however far the latest of all is away.
             let ahead = 1_u64.checked_shl(rng.u32(..40)).map_or(0, |range| rng.u64(..range));
-            let next = self.keys.next_to_expire(ahead).chain(self.keys.next_to_expire(0));
-            next.take(LOOKS).find(|cell| self.may_evict(*cell))
+            let next = keys.next_to_expire(ahead).chain(keys.next_to_expire(0));
+            next.take(LOOKS).find(|cell| self.may_evict(keys, *cell))
         })
     }
 
     /// Returns true if clients see the key at a cell, and the policy allows its removal. Expired keys go by themselves.
-    fn may_evict(&self, cell: u32) -> bool {
-        self.keys.at(cell).is_some_and(|(name, content)| {
+    fn may_evict(&self, keys: &Keyspace, cell: u32) -> bool {
+        keys.at(cell).is_some_and(|(name, content)| {
             let expiry = content.expiry();
-            let is_chosen = expiry != NEVER || matches!(self.eviction.policy, Policy::All(_));
-            is_chosen && expiry > self.now && content.is_alive() && name != RESERVED
+            let is_chosen = expiry != NEVER || matches!(self.policy, Policy::All(_));
+            is_chosen && expiry > keys.now() && content.is_alive() && name != RESERVED
         })
-    }
-
-    /// Returns the allocated memory that the next keys will use: that of removed ones, and what was reserved in advance.
-    pub fn spare_memory(&self) -> usize {
-        self.keys.spare()
-    }
-
-    /// Returns the size of the changes that the host has not taken out yet.
-    #[inline]
-    pub fn uncommitted_bytes(&self) -> usize {
-        let sealed = || self.sealed.iter().map(|frame| frame.bytes.len()).sum();
-        self.changes.len() + if self.sealed.is_empty() { 0 } else { sealed() }
-    }
-
-    /// Returns the memory of changes that the host has not taken out yet.
-    pub fn unsent_memory(&self) -> usize {
-        self.changes.capacity() + self.sealed.iter().map(|frame| frame.bytes.len()).sum::<usize>()
     }
 }
 
@@ -237,7 +184,7 @@ mod tests {
     use quipu_crdt::{NodeName, ReplicaId};
 
     use super::*;
-    use crate::Replies;
+    use crate::{Database, Replies, Store, execute};
 
     fn store(policy: &str) -> Store {
         let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
@@ -248,7 +195,7 @@ mod tests {
 
     fn call(store: &mut Store, line: &str) {
         let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&args, &mut Replies::default());
+        execute(store, Database::STORED, &args, &mut Replies::default());
     }
 
     /// Writes 1000 keys, half of them with expiries, uses every tenth again, and removes half of all.
@@ -295,9 +242,9 @@ mod tests {
     fn memory_of_removed_keys_counts_as_free() {
         let mut store = store("allkeys-lru");
         (0..40_000).for_each(|key| call(&mut store, &format!("INCR {key}")));
-        let spare = store.spare_memory();
+        let spare = store.keys.spare_memory();
         (0..20_000).for_each(|_| _ = store.evict());
-        assert!(store.spare_memory() >= spare + 20_000 * 38);
+        assert!(store.keys.spare_memory() >= spare + 20_000 * 38);
     }
 
     #[test]

@@ -1,124 +1,167 @@
-//! The store. It turns local changes into frames, and frames of other sites into changes.
+//! The store: a keyspace that makes and receives changes. It knows no commands.
+//!
+//! [`Store`] composes parts, each with its own state and methods. Its own methods are those that need several parts:
+//!
+//! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
+//! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `homes.rs`: the sites that decide for all.
+//!
+//! The parts:
+//!
+//! - `outbox.rs`: frames that the host has not taken yet. `flush.rs`: frames that a `FLUSHALL` of another site may need.
+//! - `sums.rs`: the increments that a removal or a fold names. `missing.rs`: patched strings whose value is unknown.
+//! - `expiry.rs`, `eviction.rs`: the search for keys to remove.
+//! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn.
+//! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests to homes, fencing tokens, and the linked sites.
+//! - `save.rs`: an RDB file in progress. `replay.rs`: notes while the commands of a Redis are replayed. `scripts/`: known scripts.
+//!
+//! Imports: `causal`, `database`, `format`, `frame`, `keyspace`, `number`, `ordered`, `protocol`, `types`.
 
-mod clock;
+mod answers;
 mod eviction;
-pub(crate) mod expiry;
+mod expiry;
+mod fences;
 mod flush;
-mod fold;
 mod homes;
-mod ids;
-mod lookups;
-mod loss;
-mod patch;
+mod missing;
+mod outbox;
+mod peers;
 mod replay;
+mod replication;
 mod save;
-mod shared;
+pub(crate) mod scripts;
 mod snapshot;
-mod starts;
-pub(crate) mod sums;
-mod watched;
+mod sums;
+mod tracking;
+mod watches;
+mod writes;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::borrow::Cow;
 
-use quipu_crdt::{ReplicaId, VersionVector};
-use serde_bytes::Bytes;
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
-use crate::causal::{Author, Dot, Incarnation, Incarnations, interval};
-use crate::database::{Databases, RESERVED};
-use crate::format::{OLDEST, TIMED};
-use crate::frame::{Batch, Frame, FrameError, Header, IncrementWriter, Parsed};
-use crate::keyspace::{Content, Keyspace};
-use crate::number::Number;
-use crate::script::Scripts;
+use crate::causal::{Dot, Incarnation, Incarnations, interval};
+use crate::database::{Database, Databases, RESERVED, key_at};
+use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
+use crate::keyspace::{Content, Keyspace, NEVER};
+use crate::protocol::{Failure, Result};
+use crate::store::scripts::{LIBRARY_FIELD, Libraries, ScriptFlags};
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
-use crate::types::{Change, Target};
-use eviction::Eviction;
-pub use eviction::{Order, Policy};
-use expiry::Examined;
-pub(crate) use flush::Recent;
-pub(crate) use homes::{Decisions, REMOVALS};
-pub use homes::{Forced, Home};
-pub use lookups::Lookups;
-pub(crate) use replay::real_expiry;
-pub use shared::Revisions;
+use crate::types::string::Shown;
+use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed};
+pub use answers::Answers;
+pub use eviction::{Eviction, EvictionOrder, Policy};
+use expiry::ExpirySweep;
+pub use flush::Recent;
+pub use homes::{Forced, Homes};
+use missing::{MissingValues, patched};
+pub use outbox::Outbox;
+pub use peers::Peers;
+pub use replay::Replay;
+pub(crate) use replay::{is_held, real_expiry};
+pub use replication::Receipt;
+use save::Save;
+use scripts::{ScriptSource, Scripts};
 pub use snapshot::{Cursor, LoadedSnapshot};
-use sums::borrowed;
-pub use watched::Stale;
-pub(crate) use watched::{Watched, note_watched};
-
-/// Size of a frame's changes, in bytes, after which the next one begins. Sites receive and apply a frame as a whole.
-pub(crate) const FRAME: usize = 16 << 20;
-
-/// Size of the buffer for changes that is kept for the next frame, in bytes.
-const BUFFER: usize = 1 << 20;
+use sums::SumReader;
+pub(crate) use sums::{Folded, borrowed};
+pub use tracking::{Stale, Tracking};
+pub use watches::Watches;
 
 /// A clock that is set back by more than this was wrong before, in milliseconds.
 const WRONG: u64 = 60_000;
 
+/// Time for which ids are remembered by default, in milliseconds: a day.
+const ID_TIME: u64 = 24 * 60 * 60 * 1000;
+
+/// Maximum number of starts with which a site begins to work. The rest of the 65,535 indexes is for sites that start before they know of each other.
+const MAX_STARTS: usize = 65_000;
+
+/// Number of starts from which the operator is warned. The memory for what they had seen grows with its square, and is 100 MB by then.
+const WARN_STARTS: usize = 5_000;
+
 /// The keyspace of one site.
 ///
-/// The host passes commands in with [`Store::execute`], takes the changes out with [`Store::take_frames`], and passes
+/// The host passes commands in with [`execute`](crate::execute), takes the changes out with [`Store::take_frames`], and passes
 /// the frames of other sites in with [`Store::receive`]. Two stores with equal [versions](Store::version) have equal
-/// content.
+/// content. Methods that take a key take its [stored name](Database::name_of).
 pub struct Store {
+    /// All keys.
+    pub keys: Keyspace,
+    /// The changes of this site that the host has not taken yet.
+    pub outbox: Outbox,
+    /// The frames that a flush of another site may need.
+    pub recent: Recent,
+    /// The policy for full memory.
+    pub eviction: Eviction,
+    /// The keys that clients watch or wait for.
+    pub watches: Watches,
+    /// The keys that clients cache.
+    pub tracking: Tracking,
+    /// The sites that decide for all.
+    pub homes: Homes,
+    /// The results of requests to homes.
+    pub answers: Answers,
+    /// The linked sites.
+    pub peers: Peers,
+    /// The data directories from which sites sell stocks.
+    pub directories: Directories,
+    /// The known scripts.
+    pub scripts: Scripts,
+    /// The replay of a Redis's commands.
+    pub replay: Replay,
     pub(crate) incarnations: Incarnations,
-    pub(crate) keys: Keyspace,
     pub(crate) rng: fastrand::Rng,
-    pub(crate) me: Incarnation,
+    databases: Databases,
+    sweep: ExpirySweep,
+    missing: MissingValues,
+    save: Option<Box<Save>>,
+    lookups: Lookups,
+    me: Incarnation,
     /// The host's clock. It only goes back if it was wrong.
-    pub(crate) now: u64,
+    now: u64,
+    /// The time by which the store's clock is behind the host's, in milliseconds.
+    lag: u64,
     /// The format in which the store writes. It only grows.
-    pub(crate) format: u8,
-    /// The encoded changes of the frame that is not sealed yet.
-    pub(crate) changes: Vec<u8>,
-    count: u64,
-    /// The increments of the frame that is being sealed. Empty otherwise.
-    run: IncrementWriter,
-    sealed: VecDeque<Frame>,
+    format: u8,
+    flushes: u64,
     /// Keys in which only this site can remove what others have left.
     leftovers: Vec<Vec<u8>>,
     /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
-    examined: Examined,
-    pub(crate) watched: Watched,
-    pub(crate) databases: Databases,
-    /// Keys under which this store may lack the value of a patch.
-    pub(crate) missing: BTreeSet<Vec<u8>>,
-    /// The frames that a flush of another site may need.
-    pub(crate) recent: Recent,
-    may_flush: bool,
     /// True if the store has one range of the keys.
     is_range: bool,
-    flushes: u64,
-    pub(crate) scripts: Scripts,
-    pub(crate) decisions: Decisions,
-    pub(crate) stream_node: usize,
-    /// The time by which the store's clock is behind the host's, in milliseconds.
-    lag: u64,
-    /// The sites that may not become a home because of their clocks.
-    wrong_clocks: Vec<quipu_crdt::NodeName>,
-    pub(crate) lookups: Lookups,
+    stream_node: usize,
     /// The time for which an id counts once, in milliseconds.
     id_time: u64,
-    pub(crate) directories: Directories,
-    eviction: Eviction,
-    save: Option<Box<save::Save>>,
-    pub(crate) replay: replay::Replay,
+    /// The database of the methods in `compat.rs`.
+    pub(crate) selected: Database,
 }
 
-/// The result of receiving a frame.
+/// The time from which a key is hidden.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Receipt {
-    /// The changes were applied.
-    Applied,
-    /// The changes were already known.
-    Known,
-    /// Something that the frame's author had seen has not arrived yet. Receive the frame again later.
-    Early,
-    /// The frame removes everything that its author had seen. The store knows more, and no longer remembers all of that. It
-    /// needs the content of a site that has applied the frame.
-    Forgotten,
+pub enum Ttl {
+    /// The key has no value, or has expired.
+    Missing,
+    /// The key does not expire.
+    Never,
+    /// The key expires at this time, in milliseconds since 1970.
+    Until(u64),
+}
+
+/// Counts since the start, or since [`Store::forget_lookups`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Lookups {
+    /// Keys that reading commands have found.
+    pub found: u64,
+    /// Keys that did not exist.
+    pub missed: u64,
+    /// Keys whose expiry has passed.
+    pub expired: u64,
+    /// Keys that were removed because memory was full.
+    pub evicted: u64,
+    /// Keys that received changes have deleted. An eviction at another site is such a change.
+    pub removed: u64,
 }
 
 impl Store {
@@ -126,40 +169,118 @@ impl Store {
     /// number at each start. `seed` is a secret random number.
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
-            incarnations: Incarnations::new(me),
             keys: Keyspace::new(seed),
+            outbox: Outbox::default(),
+            recent: Recent::default(),
+            eviction: Eviction::default(),
+            watches: Watches::default(),
+            tracking: Tracking::default(),
+            homes: Homes::default(),
+            answers: Answers::default(),
+            peers: Peers::default(),
+            directories: Directories::new(me.incarnation),
+            scripts: Scripts::default(),
+            replay: Replay::default(),
+            incarnations: Incarnations::new(me),
             rng: fastrand::Rng::with_seed(seed),
+            databases: Databases::default(),
+            sweep: ExpirySweep::default(),
+            missing: MissingValues::default(),
+            save: None,
+            lookups: Lookups::default(),
             me: 0,
             now: 0,
+            lag: 0,
             format: OLDEST,
-            changes: Vec::new(),
-            count: 0,
-            run: IncrementWriter::default(),
-            sealed: VecDeque::new(),
+            flushes: 0,
             leftovers: Vec::new(),
             known_by_all: Vec::new(),
-            examined: Examined::default(),
-            watched: Watched::default(),
-            databases: Databases::default(),
-            missing: BTreeSet::new(),
-            recent: Recent::default(),
-            may_flush: true,
             is_range: false,
-            flushes: 0,
-            scripts: Scripts::default(),
-            decisions: Decisions::default(),
             stream_node: STREAM_NODE,
-            lag: 0,
-            wrong_clocks: Vec::new(),
-            lookups: Lookups::default(),
-            id_time: ids::TIME,
-            directories: Directories::new(me.incarnation),
-            eviction: Eviction::default(),
-            save: None,
-            replay: replay::Replay::default(),
+            id_time: ID_TIME,
+            selected: Database::STORED,
         }
     }
 
+    /// Takes over the clock, the format, the settings, the watched keys and missing values of a store that this one replaces. The
+    /// watched keys count as changed.
+    pub fn take_place_of(&mut self, old: &mut Self) {
+        self.seal();
+        self.now = old.now;
+        self.lag = old.lag;
+        self.id_time = old.id_time;
+        self.is_range = old.is_range;
+        self.peers.take_place_of(&mut old.peers);
+        self.directories = std::mem::take(&mut old.directories);
+        self.keys.set_time(old.now);
+        self.write_format(old.format);
+        self.note_time();
+        self.watches = std::mem::take(&mut old.watches);
+        self.watches.note_all();
+        self.tracking = std::mem::take(&mut old.tracking);
+        self.tracking.note_all();
+        for (key, _) in self.missing() {
+            self.supply(&key, patched(&old.keys, &old.incarnations, &key));
+        }
+        self.recent.take_place_of(&old.recent);
+        let (policy, samples) = old.eviction.policy();
+        self.set_policy(policy, samples);
+        old.end_save();
+        self.keys.take_place_of(&mut old.keys);
+    }
+
+    /// Makes this the store of one range. It then writes [revisions](crate::Revisions).
+    pub const fn set_range(&mut self) {
+        self.is_range = true;
+    }
+
+    pub(crate) const fn is_range(&self) -> bool {
+        self.is_range
+    }
+
+    /// Returns the format in which the store writes frames and snapshots.
+    pub const fn format(&self) -> u8 {
+        self.format
+    }
+
+    /// Fails unless all sites can read a format. `feature` is what that format has added.
+    pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
+        if self.format < format {
+            return Err(
+                format!("ERR some sites of the cluster run an older Quipu, which has no {feature}").into()
+            );
+        }
+        Ok(())
+    }
+
+    /// Lets the store write a format that every site can read. It never writes an older one afterwards, because its content
+    /// may need the newer one.
+    pub fn write_format(&mut self, format: u8) {
+        if format > self.format {
+            self.seal();
+            self.format = format;
+            self.note_time();
+        }
+    }
+
+    /// Sets the number of entries that `MAXLEN ~` and `MINID ~` remove together, or the default number for 0.
+    pub const fn set_stream_node(&mut self, entries: usize) {
+        self.stream_node = if entries == 0 { STREAM_NODE } else { entries };
+    }
+
+    /// Returns the number of entries that `MAXLEN ~` and `MINID ~` remove together.
+    pub const fn stream_node(&self) -> usize {
+        self.stream_node
+    }
+
+    /// Sets the time for which an id counts once, in milliseconds. It is a day by default.
+    pub const fn remember_ids(&mut self, millis: u64) {
+        self.id_time = millis;
+    }
+}
+
+/// The clock, and the known changes.
+impl Store {
     /// Sets the wall clock, in milliseconds since 1970. A time up to a minute before an earlier one is ignored, so that
     /// expired keys stay hidden. If the difference is larger, the clock was wrong and has been corrected.
     pub fn set_time(&mut self, now: u64) {
@@ -175,8 +296,26 @@ impl Store {
         }
     }
 
+    /// Sets a clock back that was wrong, however small the difference is. Keys that it has hidden too early appear again.
+    pub fn set_time_back(&mut self, now: u64) {
+        self.seal();
+        self.now = self.now.min(now.saturating_sub(self.lag));
+        self.keys.set_time(self.now);
+        self.note_time();
+    }
+
+    /// Lets the store's clock go behind the host's by `lag` milliseconds from now on. It stands still until then.
+    pub const fn set_lag(&mut self, lag: u64) {
+        self.lag = lag;
+    }
+
+    /// Returns the time by which the store's clock is behind the host's, in milliseconds.
+    pub const fn lag(&self) -> u64 {
+        self.lag
+    }
+
     /// Begins the interval of the current time, if changes have times.
-    pub(crate) fn note_time(&mut self) {
+    fn note_time(&mut self) {
         if self.format >= TIMED {
             self.incarnations.note_time(self.me, self.incarnations.known(self.me) + 1, self.now);
         }
@@ -204,239 +343,128 @@ impl Store {
         self.incarnations.frontier()
     }
 
-    /// Returns the changes made here since the last call, in order. The host appends them to its log and sends them to
-    /// other sites.
-    pub fn take_frames(&mut self) -> impl Iterator<Item = Frame> + '_ {
-        self.seal();
-        self.take_sealed()
+    /// Returns the index of the incarnation that this store writes as.
+    pub(crate) const fn me(&self) -> Incarnation {
+        self.me
     }
 
-    /// Takes the frames that have ended, without the current one. Receiving a frame ends the current one.
-    pub fn take_sealed(&mut self) -> impl Iterator<Item = Frame> + '_ {
-        self.sealed.drain(..)
+    /// Returns the number of this incarnation's latest change.
+    pub(crate) fn last_number(&self) -> u64 {
+        self.incarnations.known(self.me)
     }
 
-    /// Puts frames back that were taken too early.
-    pub fn put_back(&mut self, frames: Vec<Frame>) {
-        self.sealed.extend(frames);
+    /// Returns true if the store knows all changes of `version`.
+    pub fn knows(&self, version: &VersionVector) -> bool {
+        version.iter().all(|change| self.knows_change(change))
     }
 
-    /// Applies the changes of a frame, unless they are known or come too early.
+    /// Returns true if the store knows a change.
+    pub fn knows_change(&self, (incarnation, number): (ReplicaId, u64)) -> bool {
+        self.incarnations
+            .find(incarnation)
+            .is_some_and(|incarnation| self.incarnations.known(incarnation) >= number)
+    }
+
+    /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
+    pub fn latest_write(&self) -> u64 {
+        let incarnations = (0..).zip(self.incarnations.all_known()).filter(|(_, known)| **known > 0);
+        incarnations.map(|(incarnation, _)| self.incarnations.clock(incarnation)).max().unwrap_or(0)
+    }
+
+    /// Returns how often one change has removed everything. Keys then have other positions in a
+    /// [snapshot](Store::snapshot_chunk), which must begin again.
+    pub const fn flushes(&self) -> u64 {
+        self.flushes
+    }
+
+    /// Says which other members there are. What all of them had seen needs less memory.
+    pub fn settle(&mut self, others: &[NodeName]) {
+        self.incarnations.settle(self.me, others, self.now);
+    }
+
+    /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters grow. Every member must have
+    /// all changes of `known_by_all`, and this store must have had everything that the members had by then.
+    pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
+        self.known_by_all = self.incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
+    }
+
+    /// Forgets some ids whose time is over. All `others`, the members, must have the changes of `known_by_all`, and this store
+    /// everything that they had by then. While a site can return that was forgotten, it must have said itself what it has seen.
+    pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
+        let incarnations = &self.incarnations;
+        let others_may_return = incarnations.others_may_return(self.me, others, self.now);
+        let known: Vec<u64> = incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
+        let is_known =
+            |dot: Dot| known.get(usize::from(dot.incarnation())).is_some_and(|known| dot.number() <= *known);
+        let is_over = |dot: Dot| {
+            incarnations.time(dot).saturating_add(self.id_time) <= self.now
+                && (!others_may_return && is_known(dot) || incarnations.settled().has(dot))
+        };
+        self.keys.forget_ids(self.id_time, &is_over);
+    }
+
+    /// Returns the number of starts of all sites that this store knows.
+    pub fn starts(&self) -> usize {
+        self.incarnations.ids().len()
+    }
+
+    /// Returns a warning for the operator if the number of starts is high.
     ///
     /// # Errors
-    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
-    pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
-        let parsed = Parsed::parse(frame)?;
-        let header = &parsed.header;
-        if !self.incarnations.has_room_for(&[header.incarnation]) {
-            return Err(FrameError::Malformed { at: 0 });
+    /// The reason for which the site must not start.
+    pub fn check_starts(&self) -> Result<Option<String>, String> {
+        let starts = self.starts();
+        if starts > MAX_STARTS {
+            return Err(format!(
+                "the sites of this cluster were started more than {MAX_STARTS} times, which is the limit: copy the data from a \
+                 running site or a backup to a new cluster"
+            ));
         }
-        let incarnation = self.incarnations.index_of(header.incarnation);
-        if header.first + header.count - 1 <= self.incarnations.known(incarnation) {
-            return Ok(Receipt::Known);
-        }
-        let arrived = |(id, number): &(ReplicaId, u64)| {
-            self.incarnations
-                .find(*id)
-                .is_some_and(|incarnation| self.incarnations.known(incarnation) >= *number)
-        };
-        if header.first != self.incarnations.known(incarnation) + 1 || !header.seen.iter().all(arrived) {
-            return Ok(Receipt::Early);
-        }
-        self.seal();
-        if header.time > self.now && self.incarnations.are_of_one_site(incarnation, self.me) {
-            // An earlier incarnation of this site has told others that it hides what expired until then.
-            self.set_time(header.time.saturating_add(self.lag));
-        }
-        if parsed.changes.contains(&Change::Flush) && !self.can_flush(incarnation, header) {
-            return Ok(Receipt::Forgotten);
-        }
-        // The author knows that all sites can read this format.
-        self.write_format(header.version);
-        for (id, number) in &header.seen {
-            let seen = self.incarnations.index_of(*id);
-            self.incarnations.note_seen(incarnation, seen, *number);
-        }
-        if header.first == 1 {
-            self.incarnations.begin(incarnation);
-        }
-        if header.version >= TIMED {
-            self.incarnations.note_time(incarnation, header.first, header.time);
-        }
-        let (first, last) = (header.first, header.first + header.count - 1);
-        let seen = self.incarnations.seen_by(incarnation).to_vec();
-        self.apply(parsed, incarnation, &seen, false);
-        self.incarnations.set_known(incarnation, last);
-        self.recent.add(Frame {
-            incarnation: self.incarnations.id(incarnation),
-            first,
-            last,
-            bytes: frame.to_vec(),
-        });
-        Ok(Receipt::Applied)
+        Ok((starts > WARN_STARTS).then(|| {
+            format!(
+                "the sites of this cluster were started {starts} times; each start takes more memory than the last, and none is \
+                 possible after {MAX_STARTS}: copy the data to a new cluster with SAVE and `quipu import`"
+            )
+        }))
     }
 
-    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a flush: the frame's
-    /// own flush and the reserved key are left out.
-    fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
-        let Parsed { header, changes, mut increments } = frame;
-        let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
-        for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
-            let is_done = is_again && change.key() == RESERVED
-                || self.decisions.note(change, header.version, self.incarnations.id(self.me));
-            if *change == Change::Flush {
-                self.flush_seen(incarnation, number, seen);
-            } else if !is_done {
-                self.before_change(change.key());
-                self.track_change(change);
-                let author = Author { dot: Dot::new(incarnation, number), seen };
-                let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
-                let before = removes.then(|| self.keys.len());
-                self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
-                self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
-                if change.key() == RESERVED {
-                    self.learn_places();
-                }
-                self.note_change(change.key());
-                if matches!(change, Change::Patch { .. }) {
-                    self.note_missing(change.key());
-                }
-            }
-        }
-        let mut number = header.first + (header.count - header.increments);
-        let mut batch = Batch::default();
-        while batch.fill(&mut increments) {
-            self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
-            for (index, increment) in batch.iter().enumerate() {
-                self.before_change(increment.key);
-                self.track_increment(increment.key, || {
-                    Number::from(increment.total).minus(&increment.before.into())
-                });
-                self.keys.expect_cell(index);
-                let author = Author { dot: Dot::new(incarnation, number), seen };
-                self.keys.apply_increment(
-                    &increment,
-                    &author,
-                    &self.incarnations,
-                    self.me,
-                    &mut self.leftovers,
-                );
-                self.note_change(increment.key);
-                number += 1;
-            }
-        }
+    /// Returns the reader for the sums of other incarnations.
+    pub(crate) fn sums(&self) -> SumReader<'_> {
+        SumReader::new(&self.incarnations, self.me, &self.known_by_all)
     }
+}
 
-    /// Ends the current frame, if anything was changed.
-    pub(crate) fn seal(&mut self) {
-        for key in std::mem::take(&mut self.leftovers) {
-            self.drop_leftovers(&key);
-        }
-        for (cell, before) in self.keys.take_fractions() {
-            self.number_increments(cell, &before);
-        }
-        let me = self.me;
-        self.keys.number_all_increments(me, self.incarnations.known(me), &mut self.run);
-        let increments = self.run.count();
-        self.count += increments;
-        if self.count == 0 {
-            return;
-        }
-        self.incarnations.set_known(me, self.incarnations.known(me) + increments);
-        let first = self.incarnations.known(me) + 1 - self.count;
-        let seen = self.incarnations.news_for(me);
-        for (id, number) in &seen {
-            let incarnation = self.incarnations.index_of(*id);
-            self.incarnations.note_seen(me, incarnation, *number);
-        }
-        if first == 1 {
-            self.incarnations.begin(me);
-        }
-        let header = Header::new(
-            self.format,
-            self.incarnations.id(me),
-            first,
-            (self.count, increments),
-            self.now,
-            seen,
-        );
-        let frame = Frame::new(&header, &self.changes, self.run.bytes());
-        if !self.recent.is_unused {
-            self.recent.add(frame.clone());
-        }
-        self.sealed.push_back(frame);
-        self.changes.clear();
-        self.changes.shrink_to(BUFFER);
-        self.run.clear();
-        self.count = 0;
-    }
-
-    /// Puts the pending increments of a counter into the current frame. `before` is the sum before these increments.
-    fn number_increments(&mut self, cell: u32, before: &Number) {
-        let number = self.incarnations.known(self.me) + 1;
-        if let Some((key, total)) = self.keys.number_increments(self.me, cell, number) {
-            let by = total.minus(before);
-            self.append(&Change::Increment { at: Target::key(&key), total, by });
-        }
-    }
-
-    /// Drops what others have left for this site to remove.
-    fn drop_leftovers(&mut self, key: &[u8]) {
-        let Some(object) = self.keys.content(key).and_then(Content::object) else { return };
-        if !object.has_leftovers(self.me, self.passed(key)) {
-            return;
-        }
-        if object.has_value() {
-            self.change(&Change::DropOwn { key: Bytes::new(key) });
-        } else {
-            self.clear(key);
-        }
-    }
-
-    /// Numbers a change and puts it into the current frame.
-    pub(crate) fn append(&mut self, change: &Change<'_>) -> Dot {
-        debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
-        let number = self.incarnations.known(self.me) + 1;
-        self.incarnations.set_known(self.me, number);
-        let changes = std::mem::take(&mut self.changes);
-        self.changes =
-            postcard::to_extend(change, changes).expect("a change has no part that cannot be encoded");
-        self.count += 1;
-        Dot::new(self.me, number)
-    }
-
-    /// Makes a change of this site.
-    pub(crate) fn change(&mut self, change: &Change<'_>) {
-        self.make(change);
-        note_watched(&mut self.watched, change.key());
-    }
-
-    pub(crate) fn make(&mut self, change: &Change<'_>) {
-        self.before_change(change.key());
-        self.track_change(change);
-        for (cell, before) in self.keys.take_pending_at(self.me, change.key()) {
-            self.number_increments(cell, &before);
-        }
-        let dot = self.append(change);
-        let author = Author { dot, seen: self.incarnations.all_known() };
-        self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
-        if change.key() == RESERVED {
-            self.learn_places();
-        }
-        if self.changes.len() > FRAME {
-            self.seal();
-        }
-    }
-
-    /// Finds what the next commands need. `args` are the first two arguments of each. Finding several at once takes less time.
-    pub fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
-        self.keys.find_cells(args);
-    }
-
-    /// Says that the next command is the one at `index` in the latest call of [`Store::find_cells`], which saves time.
+/// Reads.
+impl Store {
+    /// Returns the database with a number.
+    ///
+    /// # Errors
+    /// The reason for which the database cannot be used.
     #[inline]
-    pub fn expect_cell(&mut self, index: usize) {
-        self.keys.expect_cell(index);
+    pub fn database(&self, number: usize) -> Result<Database, &'static str> {
+        let database = self.databases.get(number).ok_or("ERR DB index is out of range")?;
+        if number > 0 && self.format < SEVERAL_DATABASES {
+            return Err("ERR only database 0 can be used until all sites run the newer Quipu");
+        }
+        Ok(database)
+    }
+
+    /// Returns the number of the database that has a stored name, and the key.
+    pub fn database_of<'a>(&self, name: &'a [u8]) -> (usize, &'a [u8]) {
+        (self.databases.number_of(name), key_at(name))
+    }
+
+    /// Returns the number of keys that clients can see in the database with a number, and how many keys there have an expiry.
+    pub fn keys_in(&self, number: usize) -> (usize, usize) {
+        let count =
+            |database| (self.len_of(database), self.keys.count_at(Database::place(database)).expiring);
+        self.databases.get(number).map_or((0, 0), count)
+    }
+
+    /// Returns the number of keys that clients can see in a database.
+    pub(crate) fn len_of(&self, database: Database) -> usize {
+        self.keys.count_at(database.place()).shown()
+            - usize::from(database == Database::STORED && self.has(RESERVED))
     }
 
     /// Returns the content of a key that has a value and has not expired.
@@ -445,48 +473,9 @@ impl Store {
         self.keys.get(key, self.now).filter(|content| content.is_alive())
     }
 
-    /// Adds to a counter; the caller has checked that the sum fits.
-    pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
-        self.fold(Target::key(key));
-        self.track_increment(key, || by.clone());
-        self.keys.increment(self.me, key, by, (&self.incarnations, self.format));
-        note_watched(&mut self.watched, key);
-    }
-
-    /// Does the same if only this site increments the counter. Returns the sum, or `None` if there is anything else or it overflows.
-    #[inline]
-    pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
-        self.before_change(key);
-        let sum = self.keys.quick_increment(self.me, key, by)?;
-        self.track_increment(key, || by.into());
-        if !self.watched.is_empty() {
-            note_watched(&mut self.watched, key);
-        }
-        Some(sum)
-    }
-
-    /// Adds to a field of a hash.
-    pub(crate) fn increment_field(&mut self, key: &[u8], field: &[u8], by: Number) {
-        self.fold(Target::field(key, field));
-        let at = Target::field(key, field);
-        let increments = self.keys.content(key).and_then(|content| content.own_increments(&at, self.me));
-        let total =
-            increments.map_or(Number::ZERO, |increments| increments.total).plus(&by).fitted(self.format);
-        self.change(&Change::Increment { at, total, by });
-    }
-
-    /// Writes a field of a hash.
-    pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
-        let increments = self.increments_in(key, field);
-        let seen = borrowed(&increments);
-        let (at, value) = (Target::field(key, field), Bytes::new(value));
-        self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen });
-    }
-
-    /// Removes a field of a hash.
-    pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
-        let increments = self.increments_in(key, field);
-        self.change(&Change::Clear { at: Target::field(key, field), seen: borrowed(&increments) });
+    /// Returns true if the key has a value and has not expired.
+    pub fn has(&self, key: &[u8]) -> bool {
+        self.get(key).is_some()
     }
 
     /// Returns the names of all keys with a value, expired ones included.
@@ -494,9 +483,45 @@ impl Store {
         self.keys.iter().filter(|(_, content)| content.is_alive()).map(|(name, _)| name.to_vec()).collect()
     }
 
-    /// Returns true if the key has a value and has not expired.
-    pub fn has(&self, key: &[u8]) -> bool {
-        self.get(key).is_some()
+    /// Returns the number of keys that clients can see.
+    pub fn len(&self) -> usize {
+        self.keys.len() - usize::from(self.has(RESERVED))
+    }
+
+    /// Returns true if there is no key that clients can see.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the content of a key. Fails if readers see another kind.
+    pub(crate) fn of_kind(&self, key: &[u8], kind: Kind) -> Result<Option<Content<'_>>> {
+        match self.get(key) {
+            Some(content) if content.kind() != Some(kind) => Err(Failure::WRONG_TYPE),
+            content => Ok(content),
+        }
+    }
+
+    /// Returns the content of a key that readers see as type `T`. Fails if they see another type.
+    #[inline]
+    pub(crate) fn part<T: Typed>(&self, key: &[u8]) -> Result<Option<&T>> {
+        let content = self.of_kind(key, T::KIND)?;
+        Ok(content.and_then(Content::part))
+    }
+
+    /// Returns the string under a key. Fails if readers see another type.
+    pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
+        let content = self.of_kind(key, Kind::String)?;
+        Ok(content.and_then(|content| match content.shown(&self.incarnations) {
+            Shown::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
+            Shown::Text(bytes) => Some(Cow::Owned(bytes)),
+            other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),
+        }))
+    }
+
+    /// Returns a field of a hash. Fails if readers see another type.
+    pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Shown<'_>>> {
+        let shown = self.part::<Fields>(key)?.map(|fields| fields.shown(field, &self.incarnations));
+        Ok(shown.filter(|shown| *shown != Shown::Nothing))
     }
 
     /// Returns true if Redis would keep the value of a key in one allocation.
@@ -504,11 +529,94 @@ impl Store {
         let encoding = self.get(key).map(|content| content.encoding(&self.incarnations));
         !matches!(encoding, None | Some("hashtable" | "skiplist"))
     }
-}
 
-/// The whole content without anything that depends on the site.
-#[cfg(test)]
-impl Store {
+    /// Returns the expiry of a key.
+    pub fn ttl(&self, key: &[u8]) -> Ttl {
+        match self.get(key).map(Content::expiry) {
+            None => Ttl::Missing,
+            Some(NEVER) => Ttl::Never,
+            Some(expiry) => Ttl::Until(real_expiry(expiry)),
+        }
+    }
+
+    /// Returns the length of a list, a sorted set or a stream. Returns 0 for any other key.
+    pub fn queue_length(&self, key: &[u8]) -> usize {
+        let Some(content) = self.get(key) else { return 0 };
+        let length = match content.kind() {
+            Some(Kind::List) => content.part().map(List::len),
+            Some(Kind::SortedSet) => content.part().map(SortedSet::len),
+            Some(Kind::Stream) => content.part().map(Stream::len),
+            _ => None,
+        };
+        length.unwrap_or(0)
+    }
+
+    /// Returns the numbers of entries and of consumers in the stream with a stored name, or zeros if there is none.
+    pub fn stream_counts(&self, name: &[u8]) -> (usize, usize) {
+        let stream = self.get(name).and_then(Content::part::<Stream>);
+        stream.map_or((0, 0), |stream| (stream.len(), stream.count_consumers()))
+    }
+
+    /// Returns the dots of the additions that keep a member in a set. A removal made now would remove exactly these.
+    pub fn additions(&self, key: &[u8], member: &[u8]) -> Vec<quipu_crdt::Dot> {
+        let members = self.get(key).and_then(Content::part::<Members>);
+        let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
+        let name = |dot: Dot| {
+            let number = std::num::NonZeroU64::new(dot.number())?;
+            Some(quipu_crdt::Dot::new(self.incarnations.id(dot.incarnation()), number))
+        };
+        dots.into_iter().filter_map(name).collect()
+    }
+
+    /// Returns a field of the [reserved](RESERVED) key.
+    pub fn reserved_field(&self, field: &[u8]) -> Option<Cow<'_, [u8]>> {
+        self.field(RESERVED, field).ok()??.to_bytes()
+    }
+
+    /// Returns the fields of the reserved key that begin with a prefix, with their values.
+    pub fn reserved_fields(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let pairs = self.reserved_pairs().filter(|(name, _)| name.starts_with(prefix));
+        pairs.map(|(name, value)| (name.to_vec(), value.into_owned())).collect()
+    }
+
+    /// Returns all fields of the reserved key with their values.
+    pub fn reserved_pairs(&self) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
+        let fields = self.part::<Fields>(RESERVED).ok().flatten();
+        fields.into_iter().flat_map(|fields| fields.pairs(&self.incarnations))
+    }
+
+    /// Returns the libraries of functions.
+    pub fn libraries(&self) -> &Libraries {
+        self.scripts.libraries(|| self.reserved_fields(LIBRARY_FIELD))
+    }
+
+    /// Returns the flags that a script or a function declares. `name` is the first argument of the command that runs it.
+    pub(crate) fn script_flags(&self, source: ScriptSource, name: &[u8]) -> ScriptFlags {
+        match source {
+            ScriptSource::Function => self.libraries().flags_of(name),
+            ScriptSource::Text | ScriptSource::Hash => self.scripts.flags_of(name),
+        }
+    }
+
+    /// Returns the counts of lookups.
+    pub const fn lookups(&self) -> Lookups {
+        Lookups { expired: self.keys.count_expired(), ..self.lookups }
+    }
+
+    /// Begins to count lookups anew.
+    pub fn forget_lookups(&mut self) {
+        self.lookups = Lookups::default();
+        self.keys.reset_expired();
+    }
+
+    /// Counts that a reading command has looked for a key.
+    #[inline]
+    pub(crate) fn note_lookup(&mut self, is_found: bool) {
+        *if is_found { &mut self.lookups.found } else { &mut self.lookups.missed } += 1;
+    }
+
+    /// Returns the whole content without anything that depends on the site.
+    #[cfg(test)]
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
         let keys = self.keys.iter();
         keys.map(|(name, content)| (name.to_vec(), content.dump(&self.incarnations))).collect()

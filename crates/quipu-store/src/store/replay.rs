@@ -8,9 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use super::Store;
-use crate::database::RESERVED;
-use crate::keyspace::{Content, NEVER};
+use crate::causal::Dot;
+use crate::keyspace::{Content, Keyspace, NEVER};
 use crate::number::Number;
 use crate::types::{Change, Kind};
 
@@ -41,19 +40,18 @@ pub(crate) struct Note {
     size: usize,
 }
 
+/// The state of a replay.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
-pub(crate) struct Replay {
+pub struct Replay {
     /// True while a command of the source runs.
-    pub(crate) is_running: bool,
+    is_running: bool,
     /// True from the first replayed command until the release.
     is_on: bool,
     notes: BTreeMap<Vec<u8>, Note>,
     size: usize,
     /// True if a change was not noted, and the host has not been told.
-    pub(crate) has_overflowed: bool,
-    /// The number of flushes before the notes.
-    flushes: u64,
+    has_overflowed: bool,
     /// The held expiry that was examined last, with its cell.
     cursor: Option<(u64, u32)>,
     /// True until all held expiries have been examined after a replay.
@@ -61,6 +59,137 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
+    /// Begins to note the changes of clients. The host calls this regularly until the replay ends.
+    pub const fn begin(&mut self) {
+        self.is_on = true;
+    }
+
+    /// Ends the replay, and examines at most `max` further keys with held expiries. Returns each key for which `may_release` accepts
+    /// all authors of its expiry, with the time.
+    pub(super) fn release(
+        &mut self,
+        keys: &Keyspace,
+        max: usize,
+        may_release: impl Fn(Dot) -> bool,
+    ) -> Vec<(Vec<u8>, u64)> {
+        if self.is_on {
+            *self = Self { is_releasing: true, ..Self::default() };
+        }
+        let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
+        let mut due = Vec::new();
+        let mut examined = 0;
+        for (place, name, object) in keys.hiding(0, after, NEVER).take(max) {
+            let mut held = object.expiries.iter().filter(|expiry| expiry.until == place.0);
+            if held.all(|expiry| may_release(expiry.dot)) {
+                due.push((name.to_vec(), real_expiry(place.0)));
+            }
+            self.cursor = Some(place);
+            examined += 1;
+        }
+        if examined < max {
+            self.cursor = None;
+            self.is_releasing = false;
+        }
+        due
+    }
+
+    pub(super) const fn is_releasing(&self) -> bool {
+        self.is_releasing
+    }
+
+    /// Returns true while a command of the source runs.
+    pub(crate) const fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub(crate) const fn set_running(&mut self, is_running: bool) {
+        self.is_running = is_running;
+    }
+
+    /// Returns true if a change was not noted since the last call.
+    pub(crate) const fn take_overflow(&mut self) -> bool {
+        std::mem::replace(&mut self.has_overflowed, false)
+    }
+
+    /// Removes all notes.
+    pub(super) fn forget_all(&mut self) {
+        self.notes.clear();
+        self.size = 0;
+    }
+
+    /// Returns a command's expiry as it is stored.
+    pub(crate) fn held(&self, expiry: u64) -> u64 {
+        if self.is_running { expiry.min(HELD - 2) | HELD } else { expiry }
+    }
+
+    /// Returns the note on a stored name.
+    pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
+        self.notes.get(name)
+    }
+
+    /// Must be called before a change is applied.
+    #[inline]
+    pub(super) fn track_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
+        if self.is_on {
+            self.note_change(change, keys);
+        }
+    }
+
+    /// Must be called for an increment of a string that is no [`Change`].
+    #[inline]
+    pub(super) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
+        if self.is_on {
+            self.note_increment(key, None, &by());
+        }
+    }
+
+    #[cold]
+    fn note_change(&mut self, change: &Change<'_>, keys: &Keyspace) {
+        let key = change.key();
+        let is_source = self.is_running;
+        let is_noted = self.notes.contains_key(key);
+        match (change, change.field()) {
+            (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
+            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
+                self.forget_increment(key, field);
+            }
+            _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
+                self.edit(key, None, |note| {
+                    note.increments.clear();
+                    note.is_reordered &= !is_source;
+                });
+            }
+            _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::SortedSet)) => {
+                self.edit(key, None, |note| note.is_reordered = true);
+            }
+            _ => {}
+        }
+        if !change.is_of_expiries() {
+            return;
+        }
+        if is_source && is_noted {
+            self.edit(key, None, |note| note.expiry = None);
+        } else if !is_source && is_held(keys, key) {
+            let expiry = keys.content(key).map(|content| real_expiry(content.expiry()));
+            self.edit(key, None, |note| note.expiry = expiry);
+        }
+    }
+
+    /// Notes an increment, unless it is the source's.
+    #[cold]
+    fn note_increment(&mut self, key: &[u8], field: Option<&[u8]>, by: &Number) {
+        if self.is_running {
+            return;
+        }
+
+        let field = field.map(<[u8]>::to_vec);
+        let is_new = self.note_on(key).is_none_or(|note| !note.increments.contains_key(&field));
+        self.edit(key, field.as_ref().map(Vec::len).filter(|_| is_new), |note| {
+            let sum = note.increments.entry(field).or_insert(Number::ZERO);
+            *sum = sum.plus(by);
+        });
+    }
+
     /// Changes the note on a key. `more` is the length of the names that this adds.
     fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut Note)) {
         let new = if self.notes.contains_key(key) { 0 } else { NOTE + key.len() };
@@ -93,127 +222,7 @@ impl Replay {
     }
 }
 
-impl Store {
-    /// Begins to note the changes of clients. The host calls this regularly until the replay ends.
-    pub fn begin_replay(&mut self) {
-        self.replay.is_on = true;
-        self.drop_flushed_notes();
-    }
-
-    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `max` keys.
-    /// Returns true if expiries of the latest replay may remain. The host calls this regularly while nothing is replayed.
-    pub fn release_expiries(&mut self, max: usize) -> bool {
-        if self.replay.is_on {
-            self.replay = Replay { is_releasing: true, ..Replay::default() };
-        }
-        let after = self.replay.cursor.unwrap_or((HELD - 1, u32::MAX));
-        let (mut due, mut examined) = (Vec::new(), 0);
-        for (place, name, object) in self.keys.hiding(0, after, NEVER).take(max) {
-            let mut held = object.expiries.iter().filter(|expiry| expiry.until == place.0);
-            if held
-                .all(|expiry| self.releases_for(self.incarnations.id(expiry.dot.incarnation()).node.as_str()))
-            {
-                due.push((name.to_vec(), real_expiry(place.0)));
-            }
-            (self.replay.cursor, examined) = (Some(place), examined + 1);
-        }
-        if examined < max {
-            (self.replay.cursor, self.replay.is_releasing) = (None, false);
-        }
-        for (key, expiry) in due {
-            // A key whose time has passed expires as others do, so a concurrent extension still counts.
-            self.set_expiry(&key, expiry.max(self.now + 1));
-        }
-        self.replay.is_releasing
-    }
-
-    /// Returns true if a site is this one, or no longer a member.
-    fn releases_for(&self, site: &str) -> bool {
-        site == self.id().node.as_str() || matches!(self.field(RESERVED, site.as_bytes()), Ok(None))
-    }
-
-    /// Returns a command's expiry as it is stored.
-    pub(crate) fn held(&self, expiry: u64) -> u64 {
-        if self.replay.is_running { expiry.min(HELD - 2) | HELD } else { expiry }
-    }
-
-    /// Returns the note on a stored name.
-    pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
-        self.replay.notes.get(name)
-    }
-
-    /// Returns true if a key has a held expiry.
-    pub(crate) fn is_held(&self, name: &[u8]) -> bool {
-        self.keys.content(name).map(Content::expiry).is_some_and(|expiry| real_expiry(expiry) != expiry)
-    }
-
-    /// Must be called before a change is applied.
-    #[inline]
-    pub(crate) fn track_change(&mut self, change: &Change<'_>) {
-        if self.replay.is_on {
-            self.note_for_replay(change);
-        }
-    }
-
-    /// Must be called for an increment of a string that is no [`Change`].
-    #[inline]
-    pub(crate) fn track_increment(&mut self, key: &[u8], by: impl FnOnce() -> Number) {
-        if self.replay.is_on {
-            self.note_increment(key, None, &by());
-        }
-    }
-
-    #[cold]
-    fn note_for_replay(&mut self, change: &Change<'_>) {
-        self.drop_flushed_notes();
-        let (key, is_source) = (change.key(), self.replay.is_running);
-        let is_noted = self.replay.notes.contains_key(key);
-        match (change, change.field()) {
-            (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
-            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
-                self.replay.forget_increment(key, field);
-            }
-            _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
-                self.replay.edit(key, None, |note| {
-                    note.increments.clear();
-                    note.is_reordered &= !is_source;
-                });
-            }
-            _ if !is_source && matches!(change.part(), Some(Kind::List | Kind::SortedSet)) => {
-                self.replay.edit(key, None, |note| note.is_reordered = true);
-            }
-            _ => {}
-        }
-        if !change.is_of_expiries() {
-            return;
-        }
-        if is_source && is_noted {
-            self.replay.edit(key, None, |note| note.expiry = None);
-        } else if !is_source && self.is_held(key) {
-            let expiry = self.keys.content(key).map(|content| real_expiry(content.expiry()));
-            self.replay.edit(key, None, |note| note.expiry = expiry);
-        }
-    }
-
-    /// Notes an increment, unless it is the source's.
-    #[cold]
-    fn note_increment(&mut self, key: &[u8], field: Option<&[u8]>, by: &Number) {
-        if self.replay.is_running {
-            return;
-        }
-        self.drop_flushed_notes();
-        let field = field.map(<[u8]>::to_vec);
-        let is_new = self.note_on(key).is_none_or(|note| !note.increments.contains_key(&field));
-        self.replay.edit(key, field.as_ref().map(Vec::len).filter(|_| is_new), |note| {
-            let sum = note.increments.entry(field).or_insert(Number::ZERO);
-            *sum = sum.plus(by);
-        });
-    }
-
-    fn drop_flushed_notes(&mut self) {
-        if std::mem::replace(&mut self.replay.flushes, self.flushes) != self.flushes {
-            self.replay.notes.clear();
-            self.replay.size = 0;
-        }
-    }
+/// Returns true if a key has a held expiry.
+pub(crate) fn is_held(keys: &Keyspace, name: &[u8]) -> bool {
+    keys.content(name).map(Content::expiry).is_some_and(|expiry| real_expiry(expiry) != expiry)
 }

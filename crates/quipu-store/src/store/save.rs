@@ -8,15 +8,16 @@ use std::collections::BTreeSet;
 
 use quipu_rdb::{put_database, put_expiry, put_library};
 
-use super::Store;
-use crate::database::{Places, RESERVED, key_at};
-use crate::keyspace::{Content, Keyspace, NEVER};
+use super::replay::real_expiry;
+use crate::causal::Incarnations;
+use crate::database::{Databases, RESERVED, key_at};
+use crate::keyspace::{Content, Keyspace, NEVER, put_content};
 
 /// The cost of skipping a key that is already written, in bytes of a chunk's limit.
 const SKIPPED: usize = 64;
 
 /// A save that has begun.
-pub(crate) struct Save {
+pub(super) struct Save {
     /// The cells before this one are written.
     cell: u32,
     /// Keys in this cell or a later one are newer than the save.
@@ -25,103 +26,86 @@ pub(crate) struct Save {
     done: BTreeSet<Vec<u8>>,
     /// Bytes that are written and not taken yet.
     bytes: Vec<u8>,
-    places: Places,
+    databases: Databases,
     database: Option<usize>,
     /// The keys, if a `FLUSHALL` has removed them.
     removed: Option<Keyspace>,
 }
 
-impl Store {
-    /// Begins to save the present content. An earlier save ends.
-    pub fn begin_save(&mut self) {
+impl Save {
+    /// Begins a file with the codes of the libraries.
+    pub(super) fn new<'a>(
+        keys: &Keyspace,
+        databases: Databases,
+        libraries: impl Iterator<Item = &'a [u8]>,
+    ) -> Self {
         let mut bytes = Vec::new();
-        self.codes_of_libraries().for_each(|code| put_library(&mut bytes, code));
-        let places = self.databases.places();
-        let (cell, done) = (0, BTreeSet::new());
-        let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
-        self.save = Some(Box::new(Save { cell, end, done, bytes, places, database: None, removed: None }));
+        libraries.for_each(|code| put_library(&mut bytes, code));
+        Self {
+            cell: 0,
+            end: keys.end(),
+            done: BTreeSet::new(),
+            bytes,
+            databases,
+            database: None,
+            removed: None,
+        }
     }
 
-    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
-    /// is no save. Skipped keys count towards the limit, so a chunk can be shorter or empty.
-    pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
-        let mut save = self.save.take()?;
-        let (keys, mut skipped) = (save.removed.take(), 0);
-        while save.cell < save.end && save.bytes.len() + skipped < limit {
-            match keys.as_ref().unwrap_or(&self.keys).at(save.cell) {
-                Some((name, _)) if save.done.contains(name) => skipped += SKIPPED,
-                Some((name, content)) => self.save_key(&mut save, name, &content),
+    /// Returns the next chunk of about `limit` bytes, and true if it is the last one.
+    pub(super) fn chunk(
+        &mut self,
+        keys: &Keyspace,
+        incarnations: &Incarnations,
+        limit: usize,
+    ) -> (Vec<u8>, bool) {
+        let removed = self.removed.take();
+        let mut skipped = 0;
+        while self.cell < self.end && self.bytes.len() + skipped < limit {
+            match removed.as_ref().unwrap_or(keys).at(self.cell) {
+                Some((name, _)) if self.done.contains(name) => skipped += SKIPPED,
+                Some((name, content)) => self.put_key(name, content, incarnations, keys.now()),
                 None => skipped += 1,
             }
-            save.cell += 1;
+            self.cell += 1;
         }
-        let (bytes, is_last) = (std::mem::take(&mut save.bytes), save.cell >= save.end);
-        save.removed = keys;
-        self.save = Some(save);
-        if is_last {
-            self.end_save();
-        }
-        Some((bytes, is_last))
+        self.removed = removed;
+        (std::mem::take(&mut self.bytes), self.cell >= self.end)
     }
 
-    /// Ends a save, complete or not.
-    pub fn end_save(&mut self) {
-        if let Some(save) = self.save.take() {
-            // Freeing millions of keys or names takes seconds.
-            self.keys.lazy_free.add(save);
-        }
-    }
-
-    /// Must be called before a key changes.
-    #[inline]
-    pub(crate) fn before_change(&mut self, key: &[u8]) {
-        if self.save.is_some() {
-            self.save_before(key);
-        }
-    }
-
-    /// Writes the value of a key before it changes, if the save still needs it.
+    /// Writes the value of a key before it changes, if the file still needs it.
     #[cold]
-    fn save_before(&mut self, key: &[u8]) {
-        let Some(mut save) = self.save.take() else { return };
-        if save.removed.is_none() && !save.done.contains(key) {
-            let is_written = match self.keys.place(key) {
-                Some((cell, _)) if cell < save.cell => true,
-                Some((_, content)) => {
-                    self.save_key(&mut save, key, &content);
-                    false
-                }
-                // The new key can get any cell.
-                None => false,
-            };
-            if !is_written {
-                save.done.insert(key.to_vec());
-            }
-        }
-        self.save = Some(save);
-    }
-
-    /// Keeps all keys for a save that still needs them.
-    pub(crate) fn save_removed(&mut self, keys: Keyspace) {
-        match &mut self.save {
-            Some(save) if save.removed.is_none() => save.removed = Some(keys),
-            _ => self.keys.lazy_free.add(keys),
-        }
-    }
-
-    fn save_key(&self, save: &mut Save, name: &[u8], content: &Content<'_>) {
-        let expiry = content.expiry();
-        if name == RESERVED || !content.is_alive() || expiry <= self.now {
+    pub(super) fn before_change(&mut self, key: &[u8], keys: &Keyspace, incarnations: &Incarnations) {
+        if self.removed.is_some() || self.done.contains(key) {
             return;
         }
-        let database = save.places.database_of(name);
-        if save.database.replace(database) != Some(database) {
-            put_database(&mut save.bytes, database as u64);
+        match keys.place(key) {
+            Some((cell, _)) if cell < self.cell => return,
+            Some((_, content)) => self.put_key(key, content, incarnations, keys.now()),
+            // The new key can get any cell.
+            None => {}
+        }
+        self.done.insert(key.to_vec());
+    }
+
+    /// Keeps the keys that a flush has removed. Returns them if they are newer than the save.
+    pub(super) fn keep(&mut self, keys: Keyspace) -> Option<Keyspace> {
+        if self.removed.is_some() { Some(keys) } else { self.removed.replace(keys) }
+    }
+
+    fn put_key(&mut self, name: &[u8], content: Content<'_>, incarnations: &Incarnations, now: u64) {
+        let expiry = content.expiry();
+        if name == RESERVED || !content.is_alive() || expiry <= now {
+            return;
+        }
+        let database = self.databases.number_of(name);
+        if self.database.replace(database) != Some(database) {
+            put_database(&mut self.bytes, database as u64);
         }
         if expiry != NEVER {
-            put_expiry(&mut save.bytes, super::real_expiry(expiry));
+            put_expiry(&mut self.bytes, real_expiry(expiry));
         }
-        self.dump_to(&mut save.bytes, content, Some(key_at(name)));
+        put_content(&mut self.bytes, content, Some(key_at(name)), incarnations);
     }
 }
 
@@ -131,7 +115,7 @@ mod tests {
 
     use quipu_rdb::{Input, Item, Reader, Writer, seal_dump};
 
-    use crate::testing::{call, say, store};
+    use crate::testing::{call, call_in, say, store};
     use crate::{Reply, Store};
 
     /// Returns a digest of each key, and its expiry.
@@ -140,7 +124,7 @@ mod tests {
         names.retain(|name| name != super::RESERVED && store.has(name));
         let shown = names.into_iter().map(|name| {
             let expiry = call(store, &[b"PEXPIRETIME", &name]);
-            (name.clone(), (store.digest(&name), expiry))
+            (name.clone(), (crate::digest(store, &name), expiry))
         });
         shown.collect()
     }
@@ -151,10 +135,10 @@ mod tests {
         while let Some(item) = reader.next_item().unwrap() {
             let Item::Value(chunk) = item else { continue };
             let (dump, expiry) = (seal_dump(chunk.content, 10), chunk.expiry.unwrap_or(0).to_string());
-            store.select(usize::try_from(chunk.database).unwrap()).unwrap();
-            let reply = call(&mut store, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
+            let database = store.database(usize::try_from(chunk.database).unwrap()).unwrap();
+            let reply =
+                call_in(&mut store, database, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
             assert_eq!(reply, Reply::Status("OK".into()));
-            store.select_all();
         }
         store
     }
@@ -179,9 +163,8 @@ mod tests {
                     other => other.to_owned(),
                 });
                 let args: Vec<String> = args.collect();
-                store.select(rng.usize(..2)).unwrap();
-                call(store, &args.iter().map(String::as_bytes).collect::<Vec<_>>());
-                store.select_all();
+                let database = store.database(rng.usize(..2)).unwrap();
+                call_in(store, database, &args.iter().map(String::as_bytes).collect::<Vec<_>>());
             };
             (0..300).for_each(|_| change(&mut paris, &mut rng));
             let before = shown(&mut paris);
@@ -212,6 +195,6 @@ mod tests {
         write(&mut paris, 5000);
         let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
         assert!((10..=13).contains(&chunks), "{chunks} pieces");
-        assert!(!paris.take_lazy_free().is_empty(), "the names of these keys are freed later");
+        assert!(!paris.keys.take_lazy_free().is_empty(), "the names of these keys are freed later");
     }
 }

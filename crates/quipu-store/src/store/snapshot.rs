@@ -7,21 +7,27 @@
 //!
 //! A large key is copied by its cells, in several chunks. Its entries keep their cells, except when an expiry sets values aside or
 //! brings them back. The next chunk then has the whole key, so that further moves cannot hold up the snapshot.
+//!
+//! Two snapshots are merged if each site lacks frames that no WAL has any more. Every entry has the dot of its change. An entry stays if
+//! both stores have it, or if the other store does not know its change. The result is nearly always what the frames would have given, but
+//! a store keeps no trace of a removed counter, so it is not exact. A merge therefore ends with a change that is in no frame: other sites
+//! can only reach the new version through a snapshot.
 
-mod merge;
-
-use quipu_crdt::{ReplicaId, VersionVector};
+use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
+use super::answers::Answers;
 use super::flush::Recent;
-use super::homes::Decisions;
+use super::homes::Homes;
+use super::save::Save;
 use crate::causal::{Dot, Incarnations, Times};
+use crate::database::RESERVED;
 use crate::format::TIMED;
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Image, MoreImage, Object};
-pub use merge::LoadedSnapshot;
+use crate::types::Change;
 
 /// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +35,7 @@ pub struct Cursor {
     /// The cell of a key, and the cell from which its parts are still to be copied.
     cell: u32,
     part: u32,
-    /// The [number of moves](crate::keyspace::Moves::count) at the previous chunk.
+    /// The [number of moves](crate::keyspace::Keyspace::moves) at the previous chunk.
     moves: u64,
 }
 
@@ -65,6 +71,15 @@ struct SnapshotChunk<'a> {
 /// none.
 type More<'a> = Vec<(usize, MoreImage<'a>)>;
 
+/// The approximate size of a chunk, in bytes.
+const CHUNK: usize = 1 << 20;
+
+/// The encoded content of a store at one moment.
+pub struct LoadedSnapshot {
+    head: Vec<u8>,
+    chunks: Vec<Vec<u8>>,
+}
+
 impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
     /// the chunks.
@@ -74,23 +89,24 @@ impl Store {
         if self.format < TIMED {
             return head;
         }
-        let (removed, recent) = self.recent.parts();
-        let recent: Vec<&Bytes> = recent.map(|frame| Bytes::new(&frame.bytes)).collect();
-        let more =
-            (self.incarnations.times(), Flushes { removed: removed.to_vec(), recent }, &self.decisions);
+        let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
+        let flushes = Flushes { removed: self.recent.removed().to_vec(), recent };
+        let more = (self.incarnations.times(), flushes, &self.homes, &self.answers);
         let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
-        self.decisions.extend_head(head, self.format)
+        self.homes.extend_head(head, self.format)
     }
 
     /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next chunk
     /// begins, or `None` after the last chunk.
     pub fn snapshot_chunk(&self, from: Cursor, limit: usize) -> (Vec<u8>, Option<Cursor>) {
-        let end = u32::try_from(self.keys.table().end()).unwrap_or(u32::MAX);
-        let is_moved = from.part > 0 && self.keys.moves.has_since(from.cell, from.moves);
-        let (mut cell, mut part) = (from.cell, if is_moved { 0 } else { from.part });
+        let end = self.keys.end();
+        let is_moved = from.part > 0 && self.keys.moves().has_since(from.cell, from.moves);
+        let mut cell = from.cell;
+        let mut part = if is_moved { 0 } else { from.part };
         // The previous chunk's last key may have been removed meanwhile.
         let continues = part > 0 && self.keys.at(cell).is_some();
-        let (mut size, mut contents) = (0, Vec::new());
+        let mut size = 0;
+        let mut contents = Vec::new();
         while cell < end && size < limit {
             if let Some((name, content)) = self.keys.at(cell) {
                 let room = if is_moved && cell == from.cell { usize::MAX } else { limit - size };
@@ -106,15 +122,15 @@ impl Store {
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
         let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
-        let mut bytes = postcard::to_allocvec(&chunk).expect("a piece has no part that cannot be encoded");
+        let mut bytes = postcard::to_allocvec(&chunk).expect("a chunk has no part that cannot be encoded");
         let more = contents.iter().enumerate();
         let more: More<'_> = more
             .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
             .collect();
         if !more.is_empty() {
-            bytes = postcard::to_extend(&more, bytes).expect("a piece has no part that cannot be encoded");
+            bytes = postcard::to_extend(&more, bytes).expect("a chunk has no part that cannot be encoded");
         }
-        (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves.count() }))
+        (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
     }
 
     /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in [`Store::new`].
@@ -125,20 +141,20 @@ impl Store {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<Head>(head).map_err(|_| damaged)?;
-        let ((times, Flushes { removed, recent }, mut decisions), rest) = if format < TIMED {
+        let ((times, Flushes { removed, recent }, mut homes, answers), rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes::<(Times, Flushes<'_>, Decisions)>(rest).map_err(|_| damaged)?
+            postcard::take_from_bytes::<(Times, Flushes<'_>, Homes, Answers)>(rest).map_err(|_| damaged)?
         };
-        decisions.read_head(rest, format).ok_or(damaged)?;
+        homes.restore(rest, format, me).ok_or(damaged)?;
         let mut store = Self::new(me, seed);
         store.incarnations = Incarnations::restored(head.incarnations, times).ok_or(damaged)?;
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
         store.me = store.incarnations.index_of(me);
         store.format = format;
-        store.decisions = decisions;
-        store.decisions.find_others(me);
+        store.homes = homes;
+        store.answers = answers;
         store.set_time(head.now);
         Ok(store)
     }
@@ -170,14 +186,77 @@ impl Store {
                 }
                 object.restore(snapshot, more, &name, (&self.incarnations, seed));
             });
-            self.note_missing(key);
+            self.missing.note(&self.keys, key);
         }
-        self.learn_places();
+        self.read_reserved();
         Ok(())
     }
 
-    /// Returns true if the store knows all changes of `version`.
-    pub fn knows(&self, version: &VersionVector) -> bool {
-        version.iter().all(|change| self.knows_change(change))
+    /// Returns the whole content. Call [`Store::take_frames`] first.
+    pub fn snapshot(&self) -> LoadedSnapshot {
+        let mut chunks = Vec::new();
+        let mut next = Some(Cursor::default());
+        while let Some(from) = next {
+            let (chunk, after) = self.snapshot_chunk(from, CHUNK);
+            chunks.push(chunk);
+            next = after;
+        }
+        LoadedSnapshot { head: self.snapshot_head(), chunks }
+    }
+
+    /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the two stores together have too many incarnations. The content is then unchanged.
+    pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
+        let seed = self.keys.seed();
+        let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
+        let mut incarnations = self.incarnations.clone();
+        let sides = incarnations.merge(&other.incarnations).ok_or(FrameError::Malformed { at: 0 })?;
+        // The dots of both stores then have the same indexes.
+        other.incarnations = incarnations;
+        for chunk in snapshot.chunks {
+            other.add_chunk(&chunk)?;
+        }
+        self.incarnations = other.incarnations;
+        self.write_format(other.format);
+        self.homes.merge(other.homes, self.incarnations.id(self.me));
+        self.answers.merge(other.answers);
+        let new = other.keys.iter().filter(|(name, _)| self.keys.content(name).is_none());
+        let names: Vec<Vec<u8>> = self.keys.iter().chain(new).map(|(name, _)| name.to_vec()).collect();
+        for name in names {
+            let mut theirs = Object::default();
+            other.keys.restore(&name, |object| theirs = std::mem::take(object));
+            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, (&self.incarnations, seed)));
+            self.missing.note(&self.keys, &name);
+        }
+        self.read_reserved();
+        self.note_flush();
+        self.change(&Change::DropOwn { key: Bytes::new(RESERVED) });
+        self.take_frames().for_each(drop);
+        Ok(())
+    }
+
+    /// Begins to save the present content as an RDB file. An earlier save ends.
+    pub fn begin_save(&mut self) {
+        self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries().codes())));
+    }
+
+    /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
+    /// is no save. Skipped keys count towards the limit, so a chunk can be shorter or empty.
+    pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
+        let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.incarnations, limit);
+        if is_last {
+            self.end_save();
+        }
+        Some((bytes, is_last))
+    }
+
+    /// Ends a save, complete or not.
+    pub fn end_save(&mut self) {
+        if let Some(save) = self.save.take() {
+            // Freeing millions of keys or names takes seconds.
+            self.keys.free_later(save);
+        }
     }
 }

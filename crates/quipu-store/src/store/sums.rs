@@ -1,41 +1,159 @@
-//! The increments of other incarnations that a removal takes: their sums at that time.
+//! The increments of other incarnations that a change takes with it.
+//!
+//! A removal names the sums that its author had seen, so that concurrent increments stay. A fold replaces the sums of a site's earlier
+//! incarnations by one, so that restarts do not make counters grow.
 
 use std::borrow::Cow;
 
 use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
-use super::Store;
-use crate::keyspace::Content;
+use crate::causal::{Dot, Incarnation, Incarnations};
+use crate::keyspace::{Content, Object};
 use crate::number::Number;
-use crate::types::change::{SeenSum, SeenSums};
+use crate::types::change::{FreedIncrements, SeenSum, SeenSums};
 use crate::types::counter::tally::Packed;
 use crate::types::string::Scalar;
-use crate::types::{Fields, Target};
+use crate::types::{Fields, SortedSet, Target};
 
 /// [`SeenSums`], owned while the store changes.
 pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 
-impl Store {
-    /// Returns the increments of other incarnations in the string and all fields of a key, which is to be removed. Of several sums of one
-    /// incarnation, the latest is the first. Those in a sorted set are removed at once.
-    pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
-        self.free_scores(key);
-        match self.keys.content(key) {
-            None | Some(Content::Set(_) | Content::SortedSet(_) | Content::List(_)) => Vec::new(),
-            Some(Content::Tallies(tallies)) => self.plain_increments(tallies),
-            Some(Content::Hash(fields)) => self.increments_of(None, Some(fields)),
-            Some(Content::Object(object)) if object.is_written_string() => Vec::new(),
-            Some(Content::Object(object)) => {
-                let parts =
-                    std::iter::once(object).chain(object.expired.iter().map(|expired| &expired.content));
-                parts.flat_map(|part| self.increments_of(Some(&part.scalar), part.part())).collect()
-            }
+/// [`FreedIncrements`], owned while the store changes.
+pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
+
+/// The sum of several ended incarnations.
+pub(crate) struct Folded {
+    pub(crate) last: (ReplicaId, u64),
+    pub(crate) total: Number,
+    pub(crate) seen: Vec<SeenSum<ReplicaId>>,
+}
+
+/// Reads the sums in some content, and names their authors as frames do.
+pub(crate) struct SumReader<'a> {
+    incarnations: &'a Incarnations,
+    me: Incarnation,
+    /// The changes that every member has, by incarnation.
+    known_by_all: &'a [u64],
+}
+
+impl<'a> SumReader<'a> {
+    pub(super) const fn new(
+        incarnations: &'a Incarnations,
+        me: Incarnation,
+        known_by_all: &'a [u64],
+    ) -> Self {
+        Self { incarnations, me, known_by_all }
+    }
+
+    /// Returns the sums in the string and all fields of a key. Of several sums of one incarnation, the latest is the first.
+    pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
+        match content {
+            Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
+            Content::Tallies(tallies) => self.in_tallies(tallies),
+            Content::Hash(fields) => self.in_scalars(None, Some(fields)),
+            Content::Object(object) if object.is_written_string() => Vec::new(),
+            Content::Object(object) => object
+                .with_expired()
+                .flat_map(|part| self.in_scalars(Some(&part.scalar), part.part()))
+                .collect(),
         }
     }
 
-    /// Returns the same for a string and the fields of a hash.
-    fn increments_of(&self, string: Option<&Scalar>, fields: Option<&Fields>) -> OwnedSums {
+    /// Returns the sums in one field of a hash.
+    pub(super) fn in_field(&self, content: Content<'_>, at: &Target<'_>) -> OwnedSums {
+        let expired = content.object().and_then(|object| object.expired.as_ref());
+        let scalars = content
+            .counter_at(at)
+            .into_iter()
+            .chain(expired.and_then(|expired| expired.content.counter_at(at)));
+        let sums = scalars.flat_map(|scalar| scalar.seen_sums(self.me).collect::<Vec<_>>());
+        sums.map(|sum| (None, self.named(sum))).collect()
+    }
+
+    /// Returns the sums in the string and all fields of an object, if `test` is true for their last increment.
+    pub(super) fn in_object(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
+        let scalars = object.with_expired().flat_map(|part| {
+            let fields = part.part::<Fields>().into_iter().flat_map(Fields::counters);
+            let fields = fields.map(|(name, scalar)| (Some(name), scalar));
+            std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(fields)
+        });
+        self.matching(scalars, test)
+    }
+
+    /// Returns the sums in all scores under a key, if `test` is true for their last increment.
+    pub(super) fn in_scores(&self, content: Content<'_>, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
+        let members = sorted_sets(content).flat_map(SortedSet::incremented);
+        self.matching(members.map(|(member, scalar)| (Some(member), scalar)), test)
+    }
+
+    /// Returns the sums in the scores of some members.
+    pub(crate) fn in_members<'b>(
+        &self,
+        content: Content<'b>,
+        members: impl Iterator<Item = &'b [u8]>,
+    ) -> OwnedIncrements {
+        let members =
+            members.flat_map(|member| sorted_sets(content).filter_map(move |set| set.incremented_at(member)));
+        self.matching(members.map(|(member, scalar)| (Some(member), scalar)), |_| true)
+    }
+
+    /// Returns false if no sums can be folded yet.
+    pub(crate) const fn can_fold(&self) -> bool {
+        !self.known_by_all.is_empty()
+    }
+
+    /// Returns the sum that can replace several parts of a counter.
+    pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<Folded> {
+        let is_foldable = |dot: Dot| {
+            let incarnation = dot.incarnation();
+            incarnation != self.me
+                && self.incarnations.are_of_one_site(incarnation, self.me)
+                && self
+                    .known_by_all
+                    .get(usize::from(incarnation))
+                    .is_some_and(|number| dot.number() <= *number)
+                && self.incarnations.is_inherited(dot)
+        };
+        let parts: SmallVec<[(Dot, Number); 4]> =
+            scalar.parts().filter(|(last, _)| is_foldable(*last)).collect();
+        let is_latest = |dot: Dot| {
+            let mut others = parts.iter().map(|(other, _)| other.incarnation());
+            others.all(|other| {
+                other == dot.incarnation() || self.incarnations.seen_of(dot.incarnation(), other) > 0
+            })
+        };
+        let latest = parts.iter().map(|(last, _)| *last).filter(|last| is_latest(*last));
+        let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
+        let total = parts.iter().fold(Number::ZERO, |sum, (_, part)| sum.plus(part)).fitted(format);
+        let increments = parts.iter().filter_map(|(last, _)| {
+            scalar.increments_of(last.incarnation()).filter(|increments| increments.last == *last)
+        });
+        let sums = increments.map(|increments| SeenSum {
+            incarnation: increments.last.incarnation(),
+            total: increments.total.clone(),
+        });
+        let seen = sums.map(|sum| self.named(sum)).collect();
+        Some(Folded { last: self.incarnations.wire_id(last), total, seen })
+    }
+
+    fn matching<'b>(
+        &self,
+        scalars: impl Iterator<Item = (Option<&'b [u8]>, Cow<'b, Scalar>)>,
+        test: impl Fn(Dot) -> bool,
+    ) -> OwnedIncrements {
+        let mut increments = Vec::new();
+        for (name, scalar) in scalars {
+            for (last, total) in scalar.increments_with(self.me, &test) {
+                increments.push((name.map(<[u8]>::to_vec), self.incarnations.wire_id(last), total));
+            }
+        }
+        increments
+    }
+
+    /// Returns the sums in a string and in the fields of a hash.
+    fn in_scalars(&self, string: Option<&Scalar>, fields: Option<&Fields>) -> OwnedSums {
         let fields = fields.into_iter().flat_map(Fields::counters);
         let scalars = fields.map(|(name, scalar)| (Some(name), scalar));
         let mut seen = Vec::new();
@@ -47,29 +165,32 @@ impl Store {
         seen
     }
 
-    /// Returns the same for a counter without an object.
-    fn plain_increments(&self, tallies: &[Packed]) -> OwnedSums {
+    /// Returns the sums in a counter without an object.
+    fn in_tallies(&self, tallies: &[Packed]) -> OwnedSums {
         let others = tallies.iter().filter(|tally| tally.incarnation() != self.me && !tally.is_folded());
         let sums = others
             .map(|tally| SeenSum { incarnation: tally.incarnation(), total: Number::from(tally.total()) });
         sums.map(|sum| (None, self.named(sum))).collect()
     }
 
-    /// Returns the increments of other incarnations in a field of a hash.
-    pub(crate) fn increments_in(&self, key: &[u8], field: &[u8]) -> OwnedSums {
-        let (content, at) = (self.keys.content(key), Target::field(key, field));
-        let expired = content.and_then(Content::object).and_then(|object| object.expired.as_ref());
-        let scalars = content.and_then(|content| content.counter_at(&at)).into_iter();
-        let scalars = scalars.chain(expired.and_then(|expired| expired.content.counter_at(&at)));
-        let sums = scalars.flat_map(|scalar| scalar.seen_sums(self.me).collect::<Vec<_>>());
-        sums.map(|sum| (None, self.named(sum))).collect()
-    }
-
-    pub(crate) fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
+    fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
         SeenSum { incarnation: self.incarnations.id(incarnation), total }
     }
 }
 
 pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
     sums.iter().map(|(field, sum)| (field.as_deref().map(Bytes::new), sum.clone())).collect()
+}
+
+pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
+    increments
+        .iter()
+        .map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))
+        .collect()
+}
+
+/// Returns the sorted set of a key, and the one that is set aside.
+fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
+    let expired = content.object().and_then(|object| object.expired.as_ref());
+    content.part().into_iter().chain(expired.and_then(|expired| expired.content.part()))
 }

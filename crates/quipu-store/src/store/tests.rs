@@ -1,16 +1,20 @@
 //! Random executions of three sites. Sites with equal versions must have equal content, and counters must match their
 //! history.
 
-use quipu_crdt::NodeName;
-
-use super::*;
-use crate::{Cursor, FORMAT, Replies, Reply};
-
 mod bits;
+mod databases;
 mod flushes;
+mod homes;
 mod ids;
 mod merges;
 mod restarts;
+mod starts;
+
+use quipu_crdt::NodeName;
+
+use super::outbox::MAX_FRAME;
+use super::*;
+use crate::{Cursor, FORMAT, Frame, Replies, Reply, execute};
 
 const SITES: usize = 3;
 
@@ -43,7 +47,7 @@ struct Cluster {
 fn call(store: &mut Store, line: &str) -> Reply {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let mut replies = Replies::default();
-    store.execute(&args, &mut replies);
+    execute(store, Database::STORED, &args, &mut replies);
     replies.take().remove(0)
 }
 
@@ -413,11 +417,11 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
 fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] =
         [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
-    let name = "x".repeat(FRAME / 10);
+    let name = "x".repeat(MAX_FRAME / 10);
     (0..30).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} v")));
     call(&mut store, "FLUSHALL");
     let frames: Vec<Frame> = store.take_frames().collect();
-    assert!(frames.iter().all(|frame| frame.bytes.len() < 2 * FRAME), "{}", frames.len());
+    assert!(frames.iter().all(|frame| frame.bytes.len() < 2 * MAX_FRAME), "{}", frames.len());
     for frame in &frames {
         assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
     }

@@ -3,13 +3,13 @@
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::{AnyChange, Kind};
 use crate::causal::{Dot, Incarnation, Incarnations};
 use crate::database::RESERVED;
 use crate::format::OLDEST;
 use crate::number::Number;
-use crate::store::Home;
 use crate::types::string::Digit;
 
 /// One change of one key. Its author numbers it. It removes only what its author had seen.
@@ -114,6 +114,22 @@ pub(crate) enum Change<'a> {
     /// Begins a series of fencing tokens: the change `from` of the author, `incarnation`, has this token, and each later one the next. Since
     /// format 6.
     Series { incarnation: ReplicaId, from: u64, token: u64 },
+}
+
+/// The site that decides about the keys with a prefix.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Home {
+    /// The number of moves of homes before, and this one. If two sites have moved a home at the same time, the higher epoch
+    /// counts.
+    pub epoch: u64,
+    /// The name of the site, or an empty one if every site decides by itself.
+    pub site: String,
+    /// The previous home, if it has agreed to the move. A new home then confirms it with a move to itself.
+    pub(crate) from: String,
+    /// The previous home's clock.
+    pub(crate) time: u64,
+    /// The time by which its clock was behind that of its host.
+    pub(crate) lag: u64,
 }
 
 /// The value that a patch changes.
@@ -277,4 +293,9 @@ impl Change<'_> {
             Self::Home { .. } | Self::Result { .. } | Self::Series { .. } => RESERVED,
         }
     }
+}
+
+/// Returns the sums of the scalar itself. They come before those of its fields.
+pub(crate) fn own_sums(sums: &[FieldSum<'_>]) -> SmallVec<[SeenSum; 1]> {
+    sums.iter().take_while(|(field, _)| field.is_none()).map(|(_, sum)| sum.clone()).collect()
 }

@@ -1,10 +1,16 @@
-//! The types of the content of a key, except strings.
+//! The data types. Each has a directory with its state, its writes and its commands.
 //!
-//! Each type has a file here. It holds the content of one key, and implements [`Part`]: its changes, its removal, and
-//! its form in snapshots. The list below makes everything else from that. A key has a part for each type that two sites
-//! concurrently gave it.
+//! The state is the content of one key, and lies below the keyspace. `writes.rs`, `commands.rs` and `commands/` use the store, and lie
+//! above it.
 //!
-//! Strings and counters are [scalars](crate::types::string), which every key can have without further memory.
+//! - `string/`, `counter/`: scalars, which every key can have without further memory.
+//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`]. The list below makes everything else from that.
+//! - `stock/`: bounded counters, stored as hashes.
+//! - `change.rs`: the changes of all types, as frames encode them.
+//! - `parts.rs`: a key has a part for each type that sites concurrently gave it. `merge.rs`: the parts of two snapshots.
+//!
+//! Imports: `causal`, `collections`, `database`, `format`, `number`, `ordered`, `varint`.
+//! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `ordered`, `protocol`, `store`.
 
 pub(crate) mod change;
 pub(crate) mod counter;
@@ -18,7 +24,7 @@ pub(crate) mod stock;
 pub(crate) mod stream;
 pub(crate) mod string;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod zset;
 
 use std::ops::Range;
@@ -27,7 +33,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::collections::lazy_free::LARGE;
-use crate::store::Store;
 use change::FieldSum;
 pub(crate) use change::{Change, Target};
 pub(crate) use counter::ids::Ids;
@@ -151,7 +156,7 @@ pub(crate) trait Part {
     fn gather(&mut self) {}
 
     /// Returns true if something can be left when an author who had seen everything clears the part.
-    fn frees_lazily(&self) -> bool {
+    fn leaves_traces(&self) -> bool {
         false
     }
 
@@ -192,9 +197,6 @@ pub(crate) trait Part {
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot)
     where
         Self: Sized;
-
-    /// Writes what readers see under a key that has no value, for `COPY` and `RENAME`.
-    fn write_to(&self, store: &mut Store, key: &[u8]);
 
     /// Returns the representation that Redis would choose with its default settings.
     fn encoding(&self, incarnations: &Incarnations) -> &'static str;

@@ -65,7 +65,7 @@ impl Parts {
     /// Removes all large parts of which nothing has to be left.
     pub(crate) fn remove_large(&mut self, lazy_free: &mut LazyFree) {
         for part in std::mem::take(&mut self.0) {
-            if part.is_large() && !part.frees_lazily() {
+            if part.is_large() && !part.leaves_traces() {
                 lazy_free.add(part);
             } else {
                 self.0.push(part);

@@ -108,10 +108,6 @@ impl Part for Notes {
         }
     }
 
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        self.iter().for_each(|(_, note)| write(store, key, note));
-    }
-
     fn encoding(&self, _: &Incarnations) -> &'static str {
         "slab"
     }
@@ -129,6 +125,10 @@ impl Part for Notes {
 }
 
 /// The command of the type.
+pub(crate) fn write_notes(store: &mut Store, key: &[u8], notes: &Notes) {
+    notes.iter().for_each(|(_, note)| write(store, key, note));
+}
+
 fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     let change = AnyChange::Notes(NoteChange::Write(Bytes::new(note)));
     store.change(&Change::Part { key: Bytes::new(key), change });
@@ -167,7 +167,7 @@ fn a_new_type_is_replicated_and_removed() {
     heal(&mut paris, &mut tokyo);
     assert_eq!(say(&mut paris, "TYPE k"), Reply::Status("string".into()));
     say(&mut paris, "DEL k");
-    assert_eq!(paris.remembered(), 0);
+    assert_eq!(paris.keys.remembered(), 0);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, FORMAT, OLDEST, Receipt, Replies, Reply, Store};
+use quipu_store::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Reply, Store, execute};
 
 mod bits;
 mod eviction;
@@ -58,7 +58,7 @@ impl Sites {
     fn call(&mut self, site: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        self.stores[site].execute(&args, &mut replies);
+        execute(&mut self.stores[site], Database::STORED, &args, &mut replies);
         let reply = replies.take().remove(0);
         assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
         reply
@@ -134,7 +134,7 @@ fn increments_of_both_sites_count() {
 fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
-    sites.stores[0].execute(&[b"INCRBYFLOAT", b"k", b"1e22"], &mut replies);
+    execute(&mut sites.stores[0], Database::STORED, &[b"INCRBYFLOAT", b"k", b"1e22"], &mut replies);
     assert!(show(&replies.take()[0]).starts_with("ERR numbers beyond 1.7e21 need"));
     sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
     for (site, line) in [(0, "INCRBYFLOAT k 1e4000"), (1, "INCRBYFLOAT k -0.5"), (0, "HINCRBYFLOAT h f 1e22")]
@@ -313,7 +313,7 @@ fn nothing_is_left_of_what_was_removed_everywhere() {
     sites.heal();
     sites.call(0, "DEL c s h p k");
     sites.heal();
-    assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0]);
+    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
 }
 
 /// Returns the time to merge, snapshot, extend and remove a set to which one or both sites added all members while apart.

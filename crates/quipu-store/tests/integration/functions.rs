@@ -1,7 +1,7 @@
 //! Libraries of functions at several sites.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, FORMAT, Replies, Reply, Store};
+use quipu_store::{Cursor, Database, FORMAT, Replies, Reply, Store, execute};
 
 fn store(name: &str) -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -13,8 +13,8 @@ fn call(store: &mut Store, args: &[&str]) -> Reply {
     let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
     let mut replies = Replies::default();
     match args[0] {
-        b"FUNCTION" => store.function(&args[1..], &mut replies),
-        _ => store.execute(&args, &mut replies),
+        b"FUNCTION" => quipu_store::run_function_command(store, &args[1..], &mut replies),
+        _ => execute(store, Database::STORED, &args, &mut replies),
     }
     replies.take().remove(0)
 }
@@ -51,7 +51,7 @@ fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
     assert_eq!((call(&mut snapshot, &["FCALL", "f", "0"]), snapshot.len()), (bulk("two"), 0));
     call(&mut paris, &["FUNCTION", "FLUSH"]);
     exchange(&mut paris, &mut tokyo);
-    assert_eq!(tokyo.functions(), (0, 0));
+    assert_eq!(tokyo.libraries().counts(), (0, 0));
 }
 
 #[test]
@@ -59,11 +59,11 @@ fn libraries_are_restored_from_a_dump() {
     let mut store = store("paris");
     call(&mut store, &["FUNCTION", "LOAD", &library("a", "f", "old")]);
     let mut replies = Replies::default();
-    store.function(&[b"dump"], &mut replies);
+    quipu_store::run_function_command(&mut store, &[b"dump"], &mut replies);
     let Some(Reply::Bulk(dump)) = replies.take().pop() else { panic!("no dump") };
     let restore = |store: &mut Store, policy: &str| {
         let mut replies = Replies::default();
-        store.function(&[b"restore", &dump, policy.as_bytes()], &mut replies);
+        quipu_store::run_function_command(store, &[b"restore", &dump, policy.as_bytes()], &mut replies);
         (replies.take().remove(0), call(store, &["FCALL", "f", "0"]))
     };
     let ok = Reply::Status("OK".to_owned());
@@ -74,7 +74,7 @@ fn libraries_are_restored_from_a_dump() {
     call(&mut store, &["FUNCTION", "FLUSH"]);
     call(&mut store, &["FUNCTION", "LOAD", &library("b", "F", "other")]);
     assert_eq!(restore(&mut store, "APPEND"), (error("ERR Function f already exists"), bulk("other")));
-    assert_eq!((restore(&mut store, "FLUSH"), store.functions()), ((ok, bulk("old")), (1, 1)));
+    assert_eq!((restore(&mut store, "FLUSH"), store.libraries().counts()), ((ok, bulk("old")), (1, 1)));
 }
 
 /// Without a home, sites that cannot reach each other can load two functions with one name.

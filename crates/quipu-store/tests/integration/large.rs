@@ -1,7 +1,7 @@
 //! Commands that read a part of a large key, and replies that the data does not bound.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, Output, Replies, Reply, Store};
+use quipu_store::{Database, FORMAT, Output, Replies, Reply, Store, execute};
 
 fn store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
@@ -10,7 +10,7 @@ fn store() -> Store {
 }
 
 fn run(store: &mut Store, line: &str, out: &mut dyn Output) {
-    store.execute(&line.split_whitespace().map(str::as_bytes).collect::<Vec<_>>(), out);
+    execute(store, Database::STORED, &line.split_whitespace().map(str::as_bytes).collect::<Vec<_>>(), out);
 }
 
 fn say(store: &mut Store, line: &str) -> Reply {

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
-use quipu_store::{FORMAT, Replies, Reply, Store};
+use quipu_store::{FORMAT, Replies, Reply, Store, execute};
 
 fn store() -> Store {
     let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
@@ -16,15 +16,15 @@ fn store() -> Store {
     store
 }
 
-fn call(store: &mut Store, args: &[&[u8]]) -> Reply {
+fn call(store: &mut Store, number: usize, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(args, &mut replies);
-    store.select_all();
+    let database = store.database(number).unwrap();
+    execute(store, database, args, &mut replies);
     replies.take().remove(0)
 }
 
-fn say(store: &mut Store, line: &str) -> Reply {
-    call(store, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+fn say(store: &mut Store, database: usize, line: &str) -> Reply {
+    call(store, database, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
 }
 
 /// Restores all values of a file. Returns their keys with the numbers of their databases.
@@ -35,8 +35,7 @@ fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
         let database = usize::try_from(chunk.database).unwrap();
         let expiry = chunk.expiry.unwrap_or(0).to_string();
         let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap());
-        store.select(database).unwrap();
-        let reply = call(store, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
+        let reply = call(store, database, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
         let key = String::from_utf8(chunk.key).unwrap();
         assert_eq!(reply, Reply::Status("OK".into()), "{key}");
         keys.push((database, key));
@@ -66,9 +65,8 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
         "PFADD k a2",
     ];
     let mut read = |read: &str| {
-        store.select(database).unwrap();
         let args: Vec<&str> = read.split(' ').map(|arg| if arg == "k" { key } else { arg }).collect();
-        let mut reply = say(store, &args.join(" "));
+        let mut reply = say(store, database, &args.join(" "));
         if let Reply::Array(parts) = &mut reply
             && ["SMEMBERS k", "HGETALL k"].contains(&read)
         {
@@ -91,16 +89,14 @@ fn restored_values_are_those_of_the_same_commands() {
                 database = number.parse().unwrap();
                 continue;
             }
-            here.select(database).unwrap();
-            assert!(!matches!(say(&mut here, line), Reply::Error(_)), "{line}");
+            assert!(!matches!(say(&mut here, database, line), Reply::Error(_)), "{line}");
         }
         let file = fs::read(directory.join(format!("{version}.rdb"))).unwrap();
         let keys = restore(&mut there, &file);
         assert!(keys.len() >= 17);
         for (database, key) in keys {
             if key.starts_with("fields") {
-                there.select(database).unwrap();
-                assert_eq!(say(&mut there, &format!("HGET {key} a")), Reply::Bulk(b"1".to_vec()));
+                assert_eq!(say(&mut there, database, &format!("HGET {key} a")), Reply::Bulk(b"1".to_vec()));
             } else {
                 let (ours, theirs) = (shown(&mut here, database, &key), shown(&mut there, database, &key));
                 assert_eq!(theirs, ours, "{version}: {key}");

@@ -4,7 +4,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Caller, Command, Gauges, Recording, Replies, Reply, Store};
+use quipu_store::{
+    Caller, Command, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script, Store,
+    execute,
+};
 
 /// Scripts and replies, in turn.
 const RECORDED: &str = include_str!("../scripts/recorded.txt");
@@ -15,7 +18,7 @@ fn store() -> Store {
 
 fn run(store: &mut Store, args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    store.execute(args, &mut replies);
+    execute(store, Database::STORED, args, &mut replies);
     replies.take().remove(0)
 }
 
@@ -93,15 +96,15 @@ fn all_changes_of_a_script_are_one_frame() {
 #[test]
 fn known_scripts_run_by_their_hash() {
     let mut store = store();
-    let hash = store.load_script(b"return ARGV[1]").unwrap();
+    let hash = Script::load(&mut store, b"return ARGV[1]").unwrap();
     let call = |store: &mut Store, hash: &[u8]| show(&run(store, &[b"EVALSHA", hash, b"0", b"x"]));
     assert_eq!(call(&mut store, &hash), "\"x\"");
     assert_eq!(call(&mut store, &hash.to_ascii_uppercase()), "\"x\"");
-    assert!(store.has_script(&hash) && !store.has_script(b"none"));
+    assert!(store.scripts.text(&hash).is_some() && !store.scripts.text(b"none").is_some());
     assert_eq!(call(&mut store, b"none"), "-NOSCRIPT No matching script. Please use EVAL.");
-    store.forget_scripts();
+    Script::forget_all(&mut store);
     assert!(call(&mut store, &hash).starts_with("-NOSCRIPT"));
-    assert!(store.load_script(b"return (").unwrap_err().starts_with("ERR Error compiling script"));
+    assert!(Script::load(&mut store, b"return (").unwrap_err().starts_with("ERR Error compiling script"));
 }
 
 /// Random values survive `cjson` and `cmsgpack`, and random bytes do no harm.
@@ -155,8 +158,8 @@ fn values_survive_both_formats() {
 fn a_part_of_a_script_runs_a_limited_number_of_commands() {
     let (mut store, eval) = (store(), Command::find(b"eval").expect("the command exists"));
     let endless = b"while true do redis.call('incr', KEYS[1]) end";
-    let mut script = store.begin_script(eval, &[endless, b"1", b"n"]).expect("the script compiles");
-    assert!(!script.run(&mut store, &mut Replies::default()));
+    let mut script = Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
+    assert!(!script.run(&mut DirectCaller::new(&mut store, Database::STORED), &mut Replies::default()));
     let Reply::Bulk(calls) = run(&mut store, &[b"GET", b"n"]) else { panic!("no call") };
     let calls: u64 = String::from_utf8_lossy(&calls).parse().expect("a number");
     assert!(calls <= 10_000, "{calls}");
@@ -211,9 +214,9 @@ fn commands_count_for_the_memory_of_a_script() {
         ),
     ] {
         let mut store = store();
-        store.limit_scripts(Some(1));
+        store.scripts.limit(Some(1));
         let reply = eval(&mut store, &format!("{text} {script}"));
-        assert!(store.unsent_memory() < 128 << 20, "{script}");
+        assert!(store.outbox.unsent_memory() < 128 << 20, "{script}");
         assert!(reply.contains(problem), "{script}: {reply:.100}");
     }
 }
@@ -224,6 +227,10 @@ struct Slow(Store);
 impl Caller for Slow {
     fn store(&mut self) -> &mut Store {
         &mut self.0
+    }
+
+    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+        quipu_store::run(&mut self.0, Database::STORED, command, &args[1..], out);
     }
 
     fn is_remote(&self) -> bool {
@@ -242,7 +249,7 @@ fn slow_commands_pause_and_stop_a_script() {
     let (mut host, command) = (Slow(store()), Command::find(b"eval").unwrap());
     let endless = b"while true do redis.call('incr', 'n') end";
     let (mut script, mut replies) =
-        (host.0.begin_script(command, &[endless, b"0"]).unwrap(), Replies::default());
+        (Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap(), Replies::default());
     assert!(!script.run(&mut host, &mut replies));
     assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"1\"");
     script.run_at_once(&mut host, &mut replies);
@@ -256,8 +263,7 @@ fn older_sites_get_only_the_types_that_they_know() {
         let (mut host, mut recording) = (Slow(store()), Recording::default());
         host.0.write_format(format);
         let command = Command::find(b"eval").unwrap();
-        host.0
-            .begin_script(command, &[script.as_bytes(), b"0"])
+        Script::begin(&mut host.0, command, &[script.as_bytes(), b"0"])
             .unwrap()
             .run_at_once(&mut host, &mut recording);
         format!("{recording:?}")
@@ -280,7 +286,7 @@ fn writes_cannot_be_hidden_from_replication() {
 fn the_log_of_scripts_has_a_limit() {
     let mut store = store();
     eval(&mut store, "redis.log(3, 'a\\nb', 7, {}) for i = 1, 2000 do redis.log(0, ('x'):rep(5000)) end");
-    let log = store.take_script_log();
+    let log = store.scripts.take_log();
     assert_eq!((&log.messages[0], log.messages[1].1.len()), (&(3, "a b 7".to_owned()), 1024));
     assert!(log.dropped > 0 && log.messages.len() as u64 + log.dropped == 2001);
 }
@@ -299,8 +305,8 @@ fn plain_snapshots_fit_the_budget_of_a_script_that_cannot_pause() {
     ] {
         let (mut store, mut replies) = (store(), Replies::default());
         let mut script =
-            store.begin_script(Command::find(b"eval").unwrap(), &[text.as_bytes(), b"0"]).unwrap();
-        script.run_at_once(&mut store, &mut replies);
+            Script::begin(&mut store, Command::find(b"eval").unwrap(), &[text.as_bytes(), b"0"]).unwrap();
+        script.run_at_once(&mut DirectCaller::new(&mut store, Database::STORED), &mut replies);
         assert_eq!(show(&replies.take()[0]), "20000", "{text}");
     }
 }

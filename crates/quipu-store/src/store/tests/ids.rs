@@ -53,12 +53,12 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
     say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1");
     say(&mut sites[0], "DEL gone");
     forget(&mut sites, 2 * HOUR - 1000);
-    assert_eq!(sites[0].remembered(), 2);
+    assert_eq!(sites[0].keys.remembered(), 2);
     assert_eq!(say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1"), Reply::Integer(0));
     assert_eq!(say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"), Reply::Integer(100));
     forget(&mut sites, 3 * HOUR);
     for site in &mut sites {
-        assert_eq!(site.remembered(), 1);
+        assert_eq!(site.keys.remembered(), 1);
         assert_eq!(say(site, "GET k"), Reply::Bulk("100".into()));
     }
     // The id is new again, and the other site accepts that.

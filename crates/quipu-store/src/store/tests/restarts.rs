@@ -88,7 +88,7 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
     assert!(matches!(store.keys.content(b"n"), Some(Content::Tallies(tallies)) if tallies.len() == 20));
     assert_eq!(call(&mut store, "INCR n"), Reply::Integer(41));
     call(&mut store, "DEL n");
-    assert_eq!(store.remembered(), 0);
+    assert_eq!(store.keys.remembered(), 0);
 }
 
 #[test]
@@ -99,5 +99,5 @@ fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
     let log: Vec<_> = store.take_frames().map(|frame| frame.bytes).collect();
     let mut store = restart(&log, 2);
     call(&mut store, "DEL n h");
-    assert_eq!(store.remembered(), 0);
+    assert_eq!(store.keys.remembered(), 0);
 }

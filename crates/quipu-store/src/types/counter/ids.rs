@@ -21,7 +21,6 @@ use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::collections::Table;
 use crate::collections::block::COPIED;
 use crate::number::Number;
-use crate::store::Store;
 use crate::types::change::FieldSum;
 use crate::types::string::mark;
 use crate::types::{ENTRY, Part};
@@ -282,7 +281,7 @@ impl Part for Ids {
         other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
     }
 
-    fn frees_lazily(&self) -> bool {
+    fn leaves_traces(&self) -> bool {
         true
     }
 
@@ -323,9 +322,6 @@ impl Part for Ids {
         snapshot.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
         snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
     }
-
-    /// Ids stay with the name of their counter.
-    fn write_to(&self, _: &mut Store, _: &[u8]) {}
 
     fn encoding(&self, _: &Incarnations) -> &'static str {
         "int"

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::Fields;
+use super::writes::increment_field;
 use crate::number::Number;
 use crate::protocol::{
     Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, integer, integer_of,
@@ -10,17 +11,6 @@ use crate::protocol::{
 use crate::store::Store;
 use crate::types::counter::commands::{decimal, sum, whole_sum};
 use crate::types::string::Shown;
-
-impl Store {
-    pub(crate) fn fields(&self, key: &[u8]) -> Result<Option<&Fields>> {
-        self.part(key)
-    }
-
-    pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Shown<'_>>> {
-        let shown = self.fields(key)?.map(|fields| fields.shown(field, &self.incarnations));
-        Ok(shown.filter(|shown| *shown != Shown::Nothing))
-    }
-}
 
 pub(crate) fn hset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let new = write_all(store, arguments, "hset")?;
@@ -38,7 +28,7 @@ pub(crate) fn hmset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result<usize> {
     let (key, pairs) = (arguments[0], &arguments[1..]);
     let (pairs, []) = pairs.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
-    store.fields(key)?;
+    store.part::<Fields>(key)?;
     store.refresh(key);
     let mut new = 0;
     for [field, value] in pairs {
@@ -59,7 +49,7 @@ pub(crate) fn hsetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 pub(crate) fn hdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.fields(arguments[0])?;
+    store.part::<Fields>(arguments[0])?;
     let mut removed = 0;
     for field in &arguments[1..] {
         // Removing the last field can reveal another type under the key, and then reading a field fails.
@@ -79,7 +69,7 @@ pub(crate) fn hget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 }
 
 pub(crate) fn hmget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.fields(arguments[0])?;
+    store.part::<Fields>(arguments[0])?;
     out.array(arguments.len() - 1);
     for field in &arguments[1..] {
         if out.is_full() {
@@ -103,7 +93,7 @@ pub(crate) fn hstrlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 }
 
 pub(crate) fn hlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.fields(arguments[0])?.map_or(0, Fields::len), out);
+    integer_of(store.part::<Fields>(arguments[0])?.map_or(0, Fields::len), out);
     Ok(())
 }
 
@@ -111,7 +101,7 @@ pub(crate) fn hlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
 
 fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<Vec<Pair<'a>>> {
-    Ok(store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
+    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
 }
 
 pub(crate) fn hgetall(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -125,7 +115,7 @@ pub(crate) fn hgetall(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 }
 
 pub(crate) fn hkeys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let fields = store.fields(arguments[0])?;
+    let fields = store.part::<Fields>(arguments[0])?;
     out.array(fields.map_or(0, Fields::len));
     fields
         .into_iter()
@@ -149,7 +139,7 @@ pub(crate) fn hincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     let shown = store.field(key, field)?;
     let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
     store.refresh(key);
-    store.increment_field(key, field, Number::from(by));
+    increment_field(store, key, field, Number::from(by));
     out.integer(sum);
     Ok(())
 }
@@ -160,14 +150,14 @@ pub(crate) fn hincrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mu
     let shown = store.field(key, field)?;
     let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
     store.refresh(key);
-    store.increment_field(key, field, by);
+    increment_field(store, key, field, by);
     out.bulk(sum.to_string().as_bytes());
     Ok(())
 }
 
 pub(crate) fn hscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Fields)?;
-    let fields = store.fields(arguments[0])?;
+    let fields = store.part::<Fields>(arguments[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
         Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
@@ -192,7 +182,7 @@ pub(crate) fn hscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 pub(crate) fn hrandfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let random = Random::parse(&arguments[1..], "withvalues")?;
     let mut rng = store.rng.clone();
-    let fields = store.fields(arguments[0])?;
+    let fields = store.part::<Fields>(arguments[0])?;
     let entry = |index| fields?.nth(index, &store.incarnations);
     random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
     store.rng = rng;

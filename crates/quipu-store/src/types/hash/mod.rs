@@ -2,6 +2,7 @@
 //! conflict.
 
 pub(crate) mod commands;
+pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -15,7 +16,6 @@ use super::{ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::collections::block::COPIED;
 use crate::collections::{Block, Cells, Either, Table};
-use crate::store::Store;
 use crate::types::string::Shown;
 
 /// Maximum number of fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
@@ -323,13 +323,6 @@ impl Part for Fields {
             let mut scalar = scalar.into_owned();
             scalar.rename(name);
             many.change(field, |known| *known = scalar);
-        }
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        for (field, scalar) in self.iter().filter(|(_, scalar)| scalar.is_alive()) {
-            let value = scalar.shown(&store.incarnations).to_bytes().unwrap_or_default();
-            store.write_field(key, field, &value);
         }
     }
 

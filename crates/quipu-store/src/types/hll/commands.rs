@@ -1,56 +1,55 @@
 //! `HyperLogLog`: estimates the number of distinct elements. Merging the sketches of all sites adds no error.
 
-use quipu_crdt::Lattice;
+use quipu_crdt::{Lattice, wire};
 use quipu_rdb::{hash_for_sketch, read_sketch};
+use serde_bytes::Bytes;
 
 use super::{Shares, Sketch, sketch_of};
 use crate::format::TIMED;
-use crate::generic::keys::empty;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Arguments, Failure, Output, Result, integer_of};
 use crate::store::Store;
 use crate::types::Kind;
+use crate::types::change::Change;
 
 const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
-impl Store {
-    /// Returns the sketch under a key.
-    fn sketch(&self, key: &[u8]) -> Result<Option<Sketch>> {
-        match self.sketch_image(key)? {
-            None => Ok(self.part(key)?.map(Shares::union)),
-            copied => Ok(copied),
-        }
-    }
-
-    /// Returns the sketch if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
-    fn sketch_image(&self, key: &[u8]) -> Result<Option<Sketch>> {
-        if self.get(key).and_then(Content::kind) != Some(Kind::String) {
-            return Ok(None);
-        }
-        let ranks = self.string(key)?.and_then(|string| read_sketch(&string));
-        ranks.map(|ranks| Some(sketch_of(&ranks))).ok_or(WRONG_TYPE)
-    }
-
-    /// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its expiry.
-    fn open_sketch(&mut self, key: &[u8]) -> Result {
-        if let Some(sketch) = self.sketch_image(key)? {
-            let expiry = self.get(key).map_or(NEVER, Content::expiry);
-            empty(self, key);
-            self.add_registers(key, &sketch);
-            if expiry != NEVER {
-                self.set_expiry(key, expiry);
-            }
-        }
-        Ok(())
+/// Returns the sketch under a key.
+fn sketch(store: &Store, key: &[u8]) -> Result<Option<Sketch>> {
+    match sketch_in_string(store, key)? {
+        None => Ok(store.part(key)?.map(Shares::union)),
+        copied => Ok(copied),
     }
 }
 
+/// Returns the sketch if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
+fn sketch_in_string(store: &Store, key: &[u8]) -> Result<Option<Sketch>> {
+    if store.get(key).and_then(Content::kind) != Some(Kind::String) {
+        return Ok(None);
+    }
+    let ranks = store.string(key)?.and_then(|string| read_sketch(&string));
+    ranks.map(|ranks| Some(sketch_of(&ranks))).ok_or(WRONG_TYPE)
+}
+
+/// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its expiry.
+fn open_sketch(store: &mut Store, key: &[u8]) -> Result {
+    if let Some(sketch) = sketch_in_string(store, key)? {
+        let expiry = store.get(key).map_or(NEVER, Content::expiry);
+        store.empty(key);
+        add_registers(store, key, &sketch);
+        if expiry != NEVER {
+            store.set_expiry(key, expiry);
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn pfadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.open_sketch(arguments[0])?;
+    open_sketch(store, arguments[0])?;
     let known = store.part::<Shares>(arguments[0])?;
     // With the hash of Redis, a sketch can move there and back while elements are added.
     let is_earlier =
-        store.format < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.incarnations));
+        store.format() < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.incarnations));
     let mut registers = Sketch::default();
     for element in &arguments[1..] {
         let mut one = Sketch::default();
@@ -66,7 +65,7 @@ pub(crate) fn pfadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let changes = known.is_none() || !registers.is_bottom();
     if changes {
         store.refresh(arguments[0]);
-        store.add_registers(arguments[0], &registers);
+        add_registers(store, arguments[0], &registers);
     }
     out.integer(i64::from(changes));
     Ok(())
@@ -75,7 +74,7 @@ pub(crate) fn pfadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 fn union(store: &Store, keys: &[&[u8]]) -> Result<Sketch> {
     let mut union = Sketch::default();
     for key in keys {
-        match store.sketch(key)? {
+        match sketch(store, key)? {
             Some(first) if union.is_bottom() => union = first,
             Some(sketch) => union.join(&sketch),
             None => {}
@@ -91,11 +90,17 @@ pub(crate) fn pfcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 
 pub(crate) fn pfmerge(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let union = union(store, arguments)?;
-    store.open_sketch(arguments[0])?;
+    open_sketch(store, arguments[0])?;
     store.refresh(arguments[0]);
-    store.add_registers(arguments[0], &union);
+    add_registers(store, arguments[0], &union);
     out.status("OK");
     Ok(())
+}
+
+/// Adds registers to the sketch under a key.
+pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Sketch) {
+    let registers = wire::encode(registers);
+    store.change(&Change::Sketch { key: Bytes::new(key), registers: Bytes::new(&registers) });
 }
 
 #[cfg(test)]

@@ -12,12 +12,10 @@ use std::ops::Range;
 use quipu_crdt::{HyperLogLog, Lattice, wire};
 use quipu_rdb::write_sketch;
 use serde::{Deserialize, Serialize};
-use serde_bytes::Bytes;
 
-use super::change::{Change, FieldSum};
+use super::change::FieldSum;
 use super::{NoChange, Part};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
-use crate::store::Store;
 
 /// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Sketch = HyperLogLog<14>;
@@ -103,14 +101,6 @@ impl Shares {
     }
 }
 
-impl Store {
-    /// Adds registers to the sketch under a key.
-    pub(crate) fn add_registers(&mut self, key: &[u8], registers: &Sketch) {
-        let registers = wire::encode(registers);
-        self.change(&Change::Sketch { key: Bytes::new(key), registers: Bytes::new(&registers) });
-    }
-}
-
 impl Part for Shares {
     type Change<'a> = NoChange;
     type Image<'a> = Cow<'a, [Share]>;
@@ -154,7 +144,7 @@ impl Part for Shares {
         }
     }
 
-    fn frees_lazily(&self) -> bool {
+    fn leaves_traces(&self) -> bool {
         true
     }
 
@@ -190,10 +180,6 @@ impl Part for Shares {
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         let renamed = |share: Share| Share { last: name(share.last), ..share };
         self.0.extend(snapshot.into_owned().into_iter().map(renamed));
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        store.add_registers(key, &self.union());
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::List;
 use super::position::Position;
+use super::writes::{cut_elements, insert_between, push_elements, put_elements};
 use crate::database::key_at;
 use crate::format::LISTS;
 use crate::protocol::{
@@ -12,42 +13,28 @@ use crate::protocol::{
 };
 use crate::store::Store;
 
-impl Store {
-    pub(crate) fn elements(&self, key: &[u8]) -> Result<Option<&List>> {
-        self.part(key)
-    }
+/// Adds elements at an end of a list that may be new, and replies with its length.
+pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
+    store.require(LISTS, "lists")?;
+    store.refresh(key);
+    push_elements(store, key, is_head, values);
+    Ok(())
+}
 
-    /// Fails if some site cannot read lists yet.
-    pub(crate) const fn needs_lists(&self) -> Result {
-        if self.format() < LISTS {
-            return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no lists"));
-        }
-        Ok(())
+/// Removes elements from an end of a list. Returns them in the order in which they were taken.
+pub(crate) fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
+    let Some(list) = store.part::<List>(key).ok().flatten() else { return Vec::new() };
+    let (len, count) = (list.len(), count.min(list.len()));
+    let range = if is_head { 0..count } else { len - count..len };
+    let mut taken: Vec<_> = list.range(range.clone()).map(<[u8]>::to_vec).collect();
+    if !is_head {
+        taken.reverse();
     }
-
-    /// Adds elements at an end of a list that may be new, and replies with its length.
-    pub(crate) fn push(&mut self, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
-        self.needs_lists()?;
-        self.refresh(key);
-        self.push_elements(key, is_head, values);
-        Ok(())
+    if count > 0 {
+        let removed = between(list, range).into_iter().collect();
+        cut_elements(store, key, removed);
     }
-
-    /// Removes elements from an end of a list. Returns them in the order in which they were taken.
-    pub(crate) fn take(&mut self, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
-        let Some(list) = self.elements(key).ok().flatten() else { return Vec::new() };
-        let (len, count) = (list.len(), count.min(list.len()));
-        let range = if is_head { 0..count } else { len - count..len };
-        let mut taken: Vec<_> = list.range(range.clone()).map(<[u8]>::to_vec).collect();
-        if !is_head {
-            taken.reverse();
-        }
-        if count > 0 {
-            let removed = between(list, range).into_iter().collect();
-            self.cut(key, removed);
-        }
-        taken
-    }
+    taken
 }
 
 /// Returns the first and last position in a range of indexes, unless it is empty.
@@ -90,14 +77,14 @@ pub(crate) fn push(
     out: &mut dyn Output,
 ) -> Result {
     let key = arguments[0];
-    if store.elements(key)?.is_some() || !only_known {
+    if store.part::<List>(key)?.is_some() || !only_known {
         let mut values = arguments[1..].to_vec();
         if is_head {
             values.reverse();
         }
-        store.push(key, is_head, &values)?;
+        push_new(store, key, is_head, &values)?;
     }
-    integer_of(store.elements(key)?.map_or(0, List::len), out);
+    integer_of(store.part::<List>(key)?.map_or(0, List::len), out);
     Ok(())
 }
 
@@ -113,8 +100,8 @@ pub(crate) fn pop(
         [key, count] => (*key, Some(index_of(positive(count)?))),
         _ => return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" })),
     };
-    let is_there = store.elements(key)?.is_some();
-    let taken = store.take(key, is_head, count.unwrap_or(1));
+    let is_there = store.part::<List>(key)?.is_some();
+    let taken = take_elements(store, key, is_head, count.unwrap_or(1));
     match count {
         None => bulk_or_null(taken.first().map(Vec::as_slice), out),
         Some(_) if !is_there => out.null_array(),
@@ -131,13 +118,13 @@ fn write_all(values: &[Vec<u8>], out: &mut dyn Output) {
 }
 
 pub(crate) fn llen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.elements(arguments[0])?.map_or(0, List::len), out);
+    integer_of(store.part::<List>(arguments[0])?.map_or(0, List::len), out);
     Ok(())
 }
 
 pub(crate) fn lrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let ends = (integer(arguments[1])?, integer(arguments[2])?);
-    let list = store.elements(arguments[0])?;
+    let list = store.part::<List>(arguments[0])?;
     let range = list.map_or(0..0, |list| range_in(list, ends));
     out.array(range.len());
     list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
@@ -145,7 +132,7 @@ pub(crate) fn lrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 pub(crate) fn lindex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(list) = store.elements(arguments[0])? else {
+    let Some(list) = store.part::<List>(arguments[0])? else {
         out.null();
         return Ok(());
     };
@@ -156,11 +143,11 @@ pub(crate) fn lindex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 
 pub(crate) fn lset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (arguments[0], arguments[2]);
-    let list = store.elements(key)?.ok_or(Failure::NO_SUCH_KEY)?;
+    let list = store.part::<List>(key)?.ok_or(Failure::NO_SUCH_KEY)?;
     let index = index_in(list, integer(arguments[1])?);
     let position = index.and_then(|index| list.position(index));
     let position = position.ok_or(Failure::new("ERR index out of range"))?;
-    store.put_elements(key, vec![(position, value)]);
+    put_elements(store, key, vec![(position, value)]);
     out.status("OK");
     Ok(())
 }
@@ -172,7 +159,7 @@ pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     if !is_after && !is(side, "before") {
         return Err(Failure::SYNTAX);
     }
-    let Some(list) = store.elements(key)? else {
+    let Some(list) = store.part::<List>(key)? else {
         out.integer(0);
         return Ok(());
     };
@@ -183,8 +170,8 @@ pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     let index = found + usize::from(is_after);
     let neighbours = index.checked_sub(1).map(|left| (list.position(left), list.position(index)));
     match neighbours {
-        Some((Some(left), Some(right))) => store.insert_between(key, &left, &right, value),
-        _ => store.push_elements(key, !is_after, &[value]),
+        Some((Some(left), Some(right))) => insert_between(store, key, &left, &right, value),
+        _ => push_elements(store, key, !is_after, &[value]),
     }
     llen(store, arguments, out)
 }
@@ -193,7 +180,7 @@ pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 pub(crate) fn lrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, count, value) = (arguments[0], integer(arguments[1])?, arguments[2]);
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
-    let mut found: Vec<_> = store.elements(key)?.map_or_else(Vec::new, |list| {
+    let mut found: Vec<_> = store.part::<List>(key)?.map_or_else(Vec::new, |list| {
         let found = list.search(value, count < 0, usize::MAX).take(max);
         found.map(|(index, element)| (index, element.position())).collect()
     });
@@ -203,7 +190,7 @@ pub(crate) fn lrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
             // The search ran from the tail.
             found.reverse();
         }
-        store.cut(key, joined(found));
+        cut_elements(store, key, joined(found));
     }
     Ok(())
 }
@@ -229,11 +216,11 @@ const fn unlimited(number: usize) -> usize {
 
 pub(crate) fn ltrim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let ends = (integer(arguments[1])?, integer(arguments[2])?);
-    if let Some(list) = store.elements(arguments[0])? {
+    if let Some(list) = store.part::<List>(arguments[0])? {
         let kept = range_in(list, ends);
         let removed = [0..kept.start, kept.end..list.len()].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
-        store.cut(arguments[0], removed);
+        cut_elements(store, arguments[0], removed);
     }
     out.status("OK");
     Ok(())
@@ -256,17 +243,17 @@ pub(crate) fn shift(
     out: &mut dyn Output,
 ) -> Result {
     let (from, to) = (arguments[0], arguments[1]);
-    if store.elements(from)?.is_none() {
+    if store.part::<List>(from)?.is_none() {
         out.null();
         return Ok(());
     }
-    store.elements(to)?;
-    store.needs_lists()?;
+    store.part::<List>(to)?;
+    store.require(LISTS, "lists")?;
     // A list whose only element goes round is empty for a moment, and must keep its expiry.
     store.refresh(to);
-    let taken = store.take(from, from_head, 1);
+    let taken = take_elements(store, from, from_head, 1);
     for value in &taken {
-        store.push_elements(to, to_head, &[value]);
+        push_elements(store, to, to_head, &[value]);
     }
     bulk_or_null(taken.first().map(Vec::as_slice), out);
     Ok(())
@@ -287,10 +274,10 @@ pub(crate) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
         _ => return Err(Failure::SYNTAX),
     };
     for key in keys {
-        if store.elements(key)?.is_some() {
+        if store.part::<List>(key)?.is_some() {
             out.array(2);
             out.bulk(key_at(key));
-            write_all(&store.take(key, is_head, count), out);
+            write_all(&take_elements(store, key, is_head, count), out);
             return Ok(());
         }
     }
@@ -328,7 +315,7 @@ pub(crate) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         return Err(Failure::SYNTAX);
     }
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-    let found: Vec<usize> = store.elements(arguments[0])?.map_or_else(Vec::new, |list| {
+    let found: Vec<usize> = store.part::<List>(arguments[0])?.map_or_else(Vec::new, |list| {
         let found = list.search(arguments[1], rank < 0, unlimited(max)).map(|(index, _)| index);
         found.skip(skipped).take(count.map_or(1, unlimited)).collect()
     });
@@ -353,8 +340,8 @@ pub(crate) fn blocking_pop(
     out: &mut dyn Output,
 ) -> Result {
     first_with_elements(arguments, out, |key, out| {
-        store.elements(key)?;
-        let taken = store.take(key, is_head, 1).pop();
+        store.part::<List>(key)?;
+        let taken = take_elements(store, key, is_head, 1).pop();
         if let Some(value) = &taken {
             out.array(2);
             out.bulk(key_at(key));

@@ -4,7 +4,7 @@
 
 pub(crate) mod commands;
 pub(crate) mod position;
-mod writes;
+pub(crate) mod writes;
 
 use std::ops::Range;
 
@@ -18,7 +18,6 @@ use crate::collections::Sequence;
 use crate::collections::block::ENTRIES;
 use crate::collections::chunk::{Element, Write};
 use crate::collections::lazy_free::LARGE;
-use crate::store::Store;
 use position::{Position, Step, mark_of};
 
 /// Elements that are added together. They take memory for a moment.
@@ -198,10 +197,6 @@ impl Part for List {
 
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
         self.restore(snapshot, name);
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        store.push_elements(key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {

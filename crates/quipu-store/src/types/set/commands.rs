@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Members;
+use super::writes::{add_members, remove_members};
 use crate::protocol::{
     Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, distinct_indexes, integer,
     integer_of, is, positive,
@@ -11,12 +12,6 @@ use crate::store::Store;
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
 pub(crate) const SMALLER: usize = 8;
-
-impl Store {
-    fn members(&self, key: &[u8]) -> Result<Option<&Members>> {
-        self.part(key)
-    }
-}
 
 /// Sorts members and removes duplicates.
 fn distinct(mut members: Vec<&[u8]>) -> Vec<&[u8]> {
@@ -32,22 +27,22 @@ fn names(set: Option<&Members>) -> Vec<&[u8]> {
 
 pub(crate) fn sadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, members) = (arguments[0], &arguments[1..]);
-    let set = store.members(key)?;
+    let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct(new.collect()).len();
     store.refresh(key);
-    store.add_members(key, members);
+    add_members(store, key, members);
     integer_of(new, out);
     Ok(())
 }
 
 pub(crate) fn srem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, members) = (arguments[0], &arguments[1..]);
-    let set = store.members(key)?;
+    let set = store.part::<Members>(key)?;
     let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
     let there = distinct(there.collect());
     if !there.is_empty() {
-        store.remove_members(key, &there);
+        remove_members(store, key, &there);
     }
     integer_of(there.len(), out);
     Ok(())
@@ -55,34 +50,34 @@ pub(crate) fn srem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 
 pub(crate) fn smove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [from, to, member] = [arguments[0], arguments[1], arguments[2]];
-    let Some(set) = store.members(from)? else {
+    let Some(set) = store.part::<Members>(from)? else {
         out.integer(0);
         return Ok(());
     };
     let is_there = set.contains(member);
-    store.members(to)?;
+    store.part::<Members>(to)?;
     if is_there && from != to {
-        store.remove_members(from, &[member]);
+        remove_members(store, from, &[member]);
         store.refresh(to);
-        store.add_members(to, &[member]);
+        add_members(store, to, &[member]);
     }
     out.integer(i64::from(is_there));
     Ok(())
 }
 
 pub(crate) fn scard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.members(arguments[0])?.map_or(0, Members::len), out);
+    integer_of(store.part::<Members>(arguments[0])?.map_or(0, Members::len), out);
     Ok(())
 }
 
 pub(crate) fn sismember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let is_there = store.members(arguments[0])?.is_some_and(|set| set.contains(arguments[1]));
+    let is_there = store.part::<Members>(arguments[0])?.is_some_and(|set| set.contains(arguments[1]));
     out.integer(i64::from(is_there));
     Ok(())
 }
 
 pub(crate) fn smismember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.members(arguments[0])?;
+    let set = store.part::<Members>(arguments[0])?;
     out.array(arguments.len() - 1);
     for member in &arguments[1..] {
         out.integer(i64::from(set.is_some_and(|set| set.contains(member))));
@@ -91,7 +86,7 @@ pub(crate) fn smismember(store: &mut Store, arguments: Arguments<'_>, out: &mut 
 }
 
 pub(crate) fn smembers(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.members(arguments[0])?;
+    let set = store.part::<Members>(arguments[0])?;
     out.set(set.map_or(0, Members::len));
     set.into_iter().flat_map(Members::names).for_each(|member| out.bulk(member));
     Ok(())
@@ -99,7 +94,7 @@ pub(crate) fn smembers(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
 
 pub(crate) fn sscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Members)?;
-    let set = store.members(arguments[0])?;
+    let set = store.part::<Members>(arguments[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.names(), |name| name)),
@@ -119,7 +114,7 @@ pub(crate) fn sscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 
 pub(crate) fn srandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let mut rng = store.rng.clone();
-    let set = store.members(arguments[0])?;
+    let set = store.part::<Members>(arguments[0])?;
     if arguments.len() > 2 {
         return Err(Failure::SYNTAX);
     }
@@ -137,13 +132,13 @@ pub(crate) fn spop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     };
     let mut rng = store.rng.clone();
     let key = arguments[0];
-    let taken: Vec<Vec<u8>> = store.members(key)?.map_or_else(Vec::new, |set| {
+    let taken: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
         let indexes = distinct_indexes(set.len(), count.unwrap_or(1), &mut rng);
         indexes.into_iter().filter_map(|index| set.nth(index)).map(<[u8]>::to_vec).collect()
     });
     store.rng = rng;
     if !taken.is_empty() {
-        store.remove_members(key, &taken.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        remove_members(store, key, &taken.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     if count.is_some() {
         out.set(taken.len());
@@ -162,7 +157,7 @@ type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<&'a [u8]>>;
 fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     let (mut union, mut sorted) = (Vec::new(), 0);
     for key in keys {
-        union.append(&mut names(store.members(key)?));
+        union.append(&mut names(store.part::<Members>(key)?));
         // Removing duplicates whenever the length has doubled bounds the memory if the sets overlap.
         if union.len() > 2 * sorted {
             union = distinct(union);
@@ -178,7 +173,7 @@ fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
 
 /// Returns the members that all sets have. Each is searched when the iterator reaches it.
 fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
-    let sets = keys.iter().map(|key| store.members(key)).collect::<Result<Vec<_>, _>>()?;
+    let sets = keys.iter().map(|key| store.part::<Members>(key)).collect::<Result<Vec<_>, _>>()?;
     let sets: Vec<_> = sets.into_iter().collect::<Option<_>>().unwrap_or_default();
     let smallest = sets.iter().copied().min_by_key(|set| set.len());
     let members = smallest.into_iter().flat_map(Members::names);
@@ -186,10 +181,10 @@ fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &
 }
 
 fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
-    let (mut difference, mut removed) = (names(store.members(keys[0])?), BTreeSet::new());
+    let (mut difference, mut removed) = (names(store.part::<Members>(keys[0])?), BTreeSet::new());
     for key in &keys[1..] {
         // Each key costs time in proportion to its own size at most.
-        match store.members(key)? {
+        match store.part::<Members>(key)? {
             Some(other) if other.len() < difference.len() / SMALLER => removed.extend(other.names()),
             Some(other) => difference.retain(|member| !other.contains(member)),
             None => {}
@@ -215,7 +210,7 @@ fn keep(store: &mut Store, arguments: Arguments<'_>, combine: Combine, out: &mut
     }
     if !members.is_empty() {
         store.refresh(arguments[0]);
-        store.add_members(arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        add_members(store, arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     integer_of(members.len(), out);
     Ok(())

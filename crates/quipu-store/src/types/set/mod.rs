@@ -1,7 +1,7 @@
 //! The members of a set. A removal affects only the additions that its author had seen, so a concurrent addition wins.
 
 pub(crate) mod commands;
-mod writes;
+pub(crate) mod writes;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,7 +15,6 @@ use super::{ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Dot, Incarnations};
 use crate::collections::block::{COPIED, ENTRIES, Origin, Packed};
 use crate::collections::{Block, Either, Table};
-use crate::store::Store;
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const SMALL: usize = 512;
@@ -401,10 +400,6 @@ impl Part for Members {
                 many.more.extend(additions.map(|dot| (cell, dot)));
             }
         }
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        store.add_members(key, &self.names().collect::<Vec<_>>());
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {

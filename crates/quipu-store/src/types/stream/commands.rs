@@ -7,6 +7,7 @@ pub(crate) mod reading;
 
 use super::Stream;
 use super::id::Id;
+use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
 use crate::store::Store;
@@ -20,20 +21,6 @@ const TOO_SMALL: Failure =
     Failure::new("ERR The ID specified in XADD is equal or smaller than the target stream top item");
 const TWO_LIMITS: Failure =
     Failure::new("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
-
-impl Store {
-    pub(crate) fn stream(&self, key: &[u8]) -> Result<Option<&Stream>> {
-        self.part(key)
-    }
-
-    /// Fails if some sites cannot read streams yet.
-    pub(crate) fn check_streams(&self) -> Result {
-        if self.format() >= STREAMS {
-            return Ok(());
-        }
-        Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no streams"))
-    }
-}
 
 /// Parses an id. If it has only a time, the count is `missing`.
 pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
@@ -133,8 +120,8 @@ impl<'a> Options<'a> {
 
 /// Removes the oldest entries that are too many, and returns their number.
 fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
-    let Some(stream) = store.stream(key)? else { return Ok(0) };
-    let node = store.stream_node;
+    let Some(stream) = store.part::<Stream>(key)? else { return Ok(0) };
+    let node = store.stream_node();
     let max = match trim.max.unwrap_or(node.saturating_mul(NODES)) {
         max @ 1.. if trim.is_about => max,
         _ => usize::MAX,
@@ -149,7 +136,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
         surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
-        store.cut_entries(key, vec![(Id::MIN, Some(last))]);
+        cut_entries(store, key, vec![(Id::MIN, Some(last))]);
     }
     Ok(surplus)
 }
@@ -169,7 +156,7 @@ pub(crate) fn xadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     if matches!(wanted, Wanted::Id(Id::MIN)) {
         return Err(Failure::new("ERR The ID specified in XADD must be greater than 0-0"));
     }
-    let stream = store.stream(key)?;
+    let stream = store.part::<Stream>(key)?;
     if stream.is_none() && only_known {
         out.null();
         return Ok(());
@@ -180,7 +167,7 @@ pub(crate) fn xadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
             "ERR The stream has exhausted the last possible ID, unable to add more items",
         ));
     }
-    let mark = store.mark_of_ids();
+    let mark = mark_of_ids(store);
     let id = match wanted {
         Wanted::Any => {
             let ms = store.now().max(last.ms);
@@ -194,11 +181,11 @@ pub(crate) fn xadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         Wanted::Id(id) => Some(id).filter(|id| *id > last),
     };
     let id = id.ok_or(TOO_SMALL)?;
-    store.check_streams()?;
+    store.require(STREAMS, "streams")?;
     store.refresh(key);
-    store.add_entry(key, id, texts);
+    add_entry(store, key, id, texts);
     if id < last {
-        store.set_last_id(key, last, None, None);
+        set_last_id(store, key, last, None, None);
     }
     if let Some(trim) = trim {
         shorten(store, key, &trim)?;
@@ -236,12 +223,12 @@ pub(crate) fn xtrim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 }
 
 pub(crate) fn xlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.stream(arguments[0])?.map_or(0, Stream::len), out);
+    integer_of(store.part::<Stream>(arguments[0])?.map_or(0, Stream::len), out);
     Ok(())
 }
 
 pub(crate) fn xdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.stream(arguments[0])?;
+    let stream = store.part::<Stream>(arguments[0])?;
     let ids = arguments[1..].iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>();
     let Some(stream) = stream else {
         out.integer(0);
@@ -253,7 +240,7 @@ pub(crate) fn xdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     ids.retain(|id| stream.has_entry(*id));
     integer_of(ids.len(), out);
     if !ids.is_empty() {
-        store.cut_entries(arguments[0], ids.into_iter().map(|id| (id, None)).collect());
+        cut_entries(store, arguments[0], ids.into_iter().map(|id| (id, None)).collect());
     }
     Ok(())
 }
@@ -281,7 +268,7 @@ pub(crate) fn xsetid(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     if !options.is_empty() {
         return Err(Failure::SYNTAX);
     }
-    let stream = store.stream(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
         return Err(Failure::new(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
@@ -292,7 +279,7 @@ pub(crate) fn xsetid(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
-    store.set_last_id(arguments[0], last, added, removed.filter(|id| *id > Id::MIN));
+    set_last_id(store, arguments[0], last, added, removed.filter(|id| *id > Id::MIN));
     out.status("OK");
     Ok(())
 }
@@ -315,7 +302,7 @@ pub(crate) fn xrange(
     if !options.is_empty() {
         return Err(Failure::SYNTAX);
     }
-    let stream = store.stream(arguments[0])?;
+    let stream = store.part::<Stream>(arguments[0])?;
     if max == Some(0) && stream.is_some() {
         out.null_array();
         return Ok(());

@@ -17,7 +17,7 @@ mod merge;
 mod names;
 mod pending;
 mod plain;
-mod writes;
+pub(crate) mod writes;
 
 use std::ops::Range;
 
@@ -33,7 +33,6 @@ use crate::collections::block::{ENTRIES, take};
 use crate::collections::chunk::{Element, Write};
 use crate::collections::lazy_free::LARGE;
 use crate::ordered;
-use crate::store::Store;
 use crate::varint::write;
 use authors::Authors;
 use copied::StreamImage;
@@ -431,10 +430,6 @@ impl Part for Stream {
 
     fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
         snapshot.add_to(self, name);
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        self.plain().write_to(store, key);
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {

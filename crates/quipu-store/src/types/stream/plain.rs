@@ -2,32 +2,31 @@
 
 use serde_bytes::Bytes;
 
-use super::groups::{Group, GroupChange, Progress};
+use super::groups::Group;
 use super::id::{Arrival, Id};
 use super::{Entry, Stream};
-use crate::store::Store;
 
 pub(crate) struct PlainStream<'a> {
     /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.
-    entries: Vec<(Id, Vec<&'a Bytes>)>,
-    last: Id,
-    added: u64,
-    removed: Id,
-    groups: Vec<PlainGroup<'a>>,
+    pub(super) entries: Vec<(Id, Vec<&'a Bytes>)>,
+    pub(super) last: Id,
+    pub(super) added: u64,
+    pub(super) removed: Id,
+    pub(super) groups: Vec<PlainGroup<'a>>,
 }
 
-struct PlainGroup<'a> {
-    name: &'a Bytes,
-    birth: u64,
+pub(super) struct PlainGroup<'a> {
+    pub(super) name: &'a Bytes,
+    pub(super) birth: u64,
     /// The number of entries up to the place of the group.
-    delivered: usize,
-    first: Id,
-    last: Id,
-    read: Option<u64>,
+    pub(super) delivered: usize,
+    pub(super) first: Id,
+    pub(super) last: Id,
+    pub(super) read: Option<u64>,
     /// The consumers, each with the time at which it was there last.
-    consumers: Vec<(&'a Bytes, u64)>,
+    pub(super) consumers: Vec<(&'a Bytes, u64)>,
     /// The pending entries: consumer, time, id and number of deliveries.
-    pending: Vec<(&'a Bytes, u64, Id, u64)>,
+    pub(super) pending: Vec<(&'a Bytes, u64, Id, u64)>,
 }
 
 impl Stream {
@@ -90,34 +89,6 @@ impl<'a> PlainStream<'a> {
         };
         let groups = dump.groups.iter().map(group).collect();
         Self { last, added: dump.added, removed: id(dump.removed), groups, entries }
-    }
-
-    /// Writes the stream under a key without content.
-    pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
-        let mut numbers = vec![store.last_number()];
-        for (id, texts) in &self.entries {
-            store.add_entry(key, *id, &texts.iter().map(|text| &text[..]).collect::<Vec<_>>());
-            numbers.push(store.last_number());
-        }
-        store.set_last_id(key, self.last, Some(self.added), Some(self.removed));
-        for group in &self.groups {
-            let number = numbers[group.delivered.min(self.entries.len())];
-            let progress =
-                Progress { turn: 0, numbers: vec![(store.id(), number)], last: group.last, read: group.read };
-            let begin = GroupChange::Begin { is_new: false, first: group.first, progress };
-            store.change_group(key, group.name, group.birth, begin);
-            let consumers = group.consumers.iter().map(|(consumer, time)| (*consumer, *time, Vec::new()));
-            // What was delivered together is one change.
-            let pending = group.pending.chunk_by(|one, next| (one.0, one.1) == (next.0, next.1));
-            let pending = pending.map(|together| {
-                let (consumer, time, ..) = together[0];
-                (consumer, time, together.iter().map(|(_, _, id, count)| (*id, *count)).collect())
-            });
-            for (consumer, time, entries) in pending.chain(consumers) {
-                let take = GroupChange::Take { consumer, time, entries, progress: None };
-                store.change_group(key, group.name, group.birth, take);
-            }
-        }
     }
 }
 

@@ -10,57 +10,49 @@ use std::ops::Range;
 
 use super::bits::Text;
 use super::value::LONGEST;
+use super::writes::{claim, set_string, string_text, write_part, write_string};
+use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
     Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, bulk_or_null, integer,
     integer_of, is,
 };
 use crate::store::Store;
-use crate::types::Kind;
 use crate::types::counter::tally::Packed;
 use crate::types::hll::Shares;
 
-impl Store {
-    /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
-    fn string_or_sketch(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
-        match self.string(key) {
-            Err(_) if let Ok(Some(sketch)) = self.part::<Shares>(key) => {
-                Ok(Some(Cow::Owned(sketch.to_bytes())))
-            }
-            string => string,
-        }
-    }
-
-    /// Returns the string under a key, for readers of its length or of a part.
-    pub(crate) fn text(&self, key: &[u8]) -> Result<Option<Text<'_>>> {
-        Ok(self.of_kind(key, Kind::String)?.and_then(|content| content.text(&self.incarnations)))
-    }
-
-    /// Does the same, also for a `HyperLogLog`. A missing key has an empty string.
-    fn text_or_sketch(&self, key: &[u8]) -> Result<Text<'_>> {
-        match self.text(key) {
-            Ok(text) => Ok(text.unwrap_or_default()),
-            Err(_) => Ok(Text::Whole(self.string_or_sketch(key)?.unwrap_or_default())),
-        }
-    }
-
-    /// Writes the string under a key. The digits of a simple counter need no memory.
-    fn write_string(&self, key: &[u8], out: &mut dyn Output) -> Result {
-        match self.get(key) {
-            None => out.null(),
-            Some(Content::Tallies(tallies)) => {
-                // Each of them is below 2^39.
-                let sum: i64 = tallies.iter().map(Packed::total).sum();
-                out.bulk(itoa::Buffer::new().format(sum).as_bytes());
-            }
-            Some(_) => bulk_or_null(self.string_or_sketch(key)?.as_deref(), out),
-        }
-        Ok(())
+/// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
+fn string_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
+    match store.string(key) {
+        Err(_) if let Ok(Some(sketch)) = store.part::<Shares>(key) => Ok(Some(Cow::Owned(sketch.to_bytes()))),
+        string => string,
     }
 }
 
+/// Does the same, also for a `HyperLogLog`. A missing key has an empty string.
+fn text_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
+    match string_text(store, key) {
+        Ok(text) => Ok(text.unwrap_or_default()),
+        Err(_) => Ok(Text::Whole(string_or_sketch(store, key)?.unwrap_or_default())),
+    }
+}
+
+/// Writes the string under a key. The digits of a simple counter need no memory.
+fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
+    match store.get(key) {
+        None => out.null(),
+        Some(Content::Tallies(tallies)) => {
+            // Each of them is below 2^39.
+            let sum: i64 = tallies.iter().map(Packed::total).sum();
+            out.bulk(itoa::Buffer::new().format(sum).as_bytes());
+        }
+        Some(_) => bulk_or_null(string_or_sketch(store, key)?.as_deref(), out),
+    }
+    Ok(())
+}
+
 pub(crate) fn get(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.write_string(arguments[0], out)
+    reply_with_string(store, arguments[0], out)
 }
 
 pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -69,7 +61,7 @@ pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         if out.is_full() {
             break;
         }
-        if store.write_string(key, out).is_err() {
+        if reply_with_string(store, key, out).is_err() {
             out.null();
         }
     }
@@ -77,7 +69,7 @@ pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 }
 
 pub(crate) fn strlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.text_or_sketch(arguments[0])?.len(), out);
+    integer_of(text_or_sketch(store, arguments[0])?.len(), out);
     Ok(())
 }
 
@@ -127,9 +119,9 @@ impl<'a> Options<'a> {
 }
 
 /// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
-pub(crate) fn is_claim(store: &Store, arguments: Arguments<'_>) -> bool {
+pub(crate) fn is_claim(store: &Store, database: Database, arguments: Arguments<'_>) -> bool {
     let has = |arg| arguments.iter().skip(2).any(|option| is(option, arg));
-    arguments.len() > 2 && (has("nx") || has("xx") && store.is_claim(&store.name_of(arguments[0])))
+    arguments.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(arguments[0])))
 }
 
 fn unit(option: &[u8]) -> Option<Unit> {
@@ -148,21 +140,21 @@ fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
 pub(crate) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (arguments[0], arguments[1]);
     if let [_, _] = arguments {
-        store.set(key, value);
+        set_string(store, key, value);
         out.status("OK");
         return Ok(());
     }
     let options = Options::parse(&arguments[2..], "set")?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
-    let old = if options.answers_old { store.string_or_sketch(key)?.map(Cow::into_owned) } else { None };
+    let old = if options.answers_old { string_or_sketch(store, key)?.map(Cow::into_owned) } else { None };
     let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
     if allowed {
         store.refresh(key);
         if options.if_missing || options.if_there && store.is_claim(key) {
-            store.claim(key, value, options.keeps_expiry);
+            claim(store, key, value, options.keeps_expiry);
         } else {
-            store.write(key, value, options.keeps_expiry);
+            write_string(store, key, value, options.keeps_expiry);
         }
         if let Some(expiry) = expiry {
             store.expire_at(key, expiry);
@@ -180,7 +172,7 @@ pub(crate) fn setnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let is_there = store.get(arguments[0]).is_some();
     if !is_there {
         store.refresh(arguments[0]);
-        store.claim(arguments[0], arguments[1], false);
+        claim(store, arguments[0], arguments[1], false);
     }
     out.integer(i64::from(!is_there));
     Ok(())
@@ -202,21 +194,21 @@ fn set_for(
     out: &mut dyn Output,
 ) -> Result {
     let expiry = positive(arguments[1], unit, store.now(), command)?;
-    store.set(arguments[0], arguments[2]);
+    set_string(store, arguments[0], arguments[2]);
     store.expire_at(arguments[0], expiry);
     out.status("OK");
     Ok(())
 }
 
 pub(crate) fn getset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
-    store.set(arguments[0], arguments[1]);
+    let old = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
+    set_string(store, arguments[0], arguments[1]);
     bulk_or_null(old.as_deref(), out);
     Ok(())
 }
 
 pub(crate) fn getdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
+    let old = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.clear(arguments[0]);
     }
@@ -226,7 +218,7 @@ pub(crate) fn getdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 
 pub(crate) fn getex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let options = Options::parse(&arguments[1..], "getex")?;
-    let value = store.string_or_sketch(arguments[0])?.map(Cow::into_owned);
+    let value = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
             store.expire_at(arguments[0], expiry);
@@ -252,7 +244,7 @@ pub(crate) fn msetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     if free {
         for [key, value] in arguments.as_chunks::<2>().0 {
             store.refresh(key);
-            store.claim(key, value, false);
+            claim(store, key, value, false);
         }
     }
     out.integer(i64::from(free));
@@ -262,36 +254,36 @@ pub(crate) fn msetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result {
     let (pairs, []) = arguments.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
     for [key, value] in pairs {
-        store.set(key, value);
+        set_string(store, key, value);
     }
     Ok(())
 }
 
 pub(crate) fn append(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
+    let length = string_text(store, arguments[0])?.map_or(0, |text| text.len());
     if length + arguments[1].len() > LONGEST {
         return Err(Failure::TOO_LONG);
     }
-    integer_of(store.write_part(arguments[0], length, arguments[1]), out);
+    integer_of(write_part(store, arguments[0], length, arguments[1]), out);
     Ok(())
 }
 
 pub(crate) fn setrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let offset = integer(arguments[1])?;
     let offset = usize::try_from(offset).map_err(|_| Failure::new("ERR offset is out of range"))?;
-    let length = store.text(arguments[0])?.map_or(0, |text| text.len());
+    let length = string_text(store, arguments[0])?.map_or(0, |text| text.len());
     if arguments[2].is_empty() {
         integer_of(length, out);
         return Ok(());
     }
     offset.checked_add(arguments[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
-    integer_of(store.write_part(arguments[0], offset, arguments[2]), out);
+    integer_of(write_part(store, arguments[0], offset, arguments[2]), out);
     Ok(())
 }
 
 pub(crate) fn getrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (start, end) = (integer(arguments[1])?, integer(arguments[2])?);
-    let text = store.text_or_sketch(arguments[0])?;
+    let text = text_or_sketch(store, arguments[0])?;
     out.bulk(&text.get(part(text.len(), start, end)));
     Ok(())
 }

@@ -32,12 +32,12 @@ mod parts;
 mod score;
 mod shown;
 pub(crate) mod value;
-mod writes;
+pub(crate) mod writes;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
-use super::change::SeenSum;
+use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::tally::{Packed, Tally};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
@@ -496,6 +496,37 @@ impl More {
             self.increments.iter_mut().filter(|increments| increments.last.incarnation() == incarnation);
         for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
             entry.removed = (until, total.clone());
+        }
+    }
+}
+
+impl Scalar {
+    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        mark: u64,
+    ) {
+        match change {
+            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
+            Change::Fold { last: (incarnation, number), total, seen, .. } => {
+                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
+                let is_known =
+                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
+                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
+                    let new = (Dot::new(incarnation, *number), total.clone());
+                    let is_of_site =
+                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
+                }
+            }
+            Change::Write { time, value, seen, .. } => {
+                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
+            }
+            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
+            _ => {}
         }
     }
 }

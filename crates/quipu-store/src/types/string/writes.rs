@@ -1,92 +1,145 @@
-//! Writing strings.
+//! Writing strings. The frames of `APPEND` and `SETRANGE` have only the difference to the previous value: a patch.
+
+use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
-use super::bits::Digit;
-use crate::causal::Dot;
-use crate::keyspace::{Content, NEVER};
-use crate::store::sums::borrowed;
-use crate::store::{FRAME, Store, note_watched};
-use crate::types::change::{Change, Target};
+use super::bits::{Digit, Text};
+use super::value::GAP;
+use crate::format::PATCHES;
+use crate::keyspace::{Content, NEVER, Object};
+use crate::protocol::Result;
+use crate::store::{Store, borrowed};
+use crate::types::Kind;
+use crate::types::change::{Base, Change, Target};
 
-impl Store {
-    /// Gives a key a string as its only content, without an expiry.
-    pub(crate) fn set(&mut self, key: &[u8], value: &[u8]) {
-        if self.decisions.are_made || !self.overwrite(key, value) {
-            self.refresh(key);
-            self.write(key, value, false);
+/// Number of bytes that a patch must save. Shorter values are written as a whole, so that nobody can lack them.
+const SAVED: usize = 1 << 10;
+
+/// Gives a key a string as its only content, without an expiry.
+pub(crate) fn set_string(store: &mut Store, key: &[u8], value: &[u8]) {
+    if store.homes.is_deciding() || !store.overwrite(key, value) {
+        store.refresh(key);
+        write_string(store, key, value, false);
+    }
+}
+
+/// Replaces the content of a key with a string.
+pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
+    let hides = store.passed(key) > 0;
+    let rank = store.rank(key);
+    let increments = store.increments_under(key);
+    store.change(&Change::Write {
+        at: Target::key(key),
+        time: store.now() + rank,
+        value: Bytes::new(value),
+        keeps_expiry: keeps_expiry || hides,
+        seen: borrowed(&increments),
+    });
+    if hides && !keeps_expiry {
+        store.set_expiry(key, NEVER);
+    }
+}
+
+/// Changes a bit of a string. `before` has the present bit and the length of the string. Other sites can change other bits at the
+/// same time.
+pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, before: (bool, usize)) {
+    let (byte, (old, length)) = ((at / 8) as usize, before);
+    let is_counter = store.get(key).is_some_and(|content| match content {
+        Content::Object(object) => object.scalar.has_sums(),
+        _ => true,
+    });
+    let changes = old != is_one || byte >= length;
+    if is_counter && !changes {
+        return;
+    }
+    if is_counter {
+        let string = store.string(key).ok().flatten().unwrap_or_default();
+        let known = string.get(byte).copied().unwrap_or(0);
+        let mask = 128 >> (at % 8);
+        write_part(store, key, byte, &[if is_one { known | mask } else { known & !mask }]);
+        return;
+    }
+    let digit = match is_one {
+        true => Digit::One,
+        false if byte + 1 >= length => Digit::LastZero,
+        false => Digit::Zero,
+    };
+    // Writing a 1 again protects it from a concurrent 0.
+    if is_one || changes {
+        drop_expired_string(store, key);
+        store.refresh(key);
+        store.make(&Change::Bit { key: Bytes::new(key), at, digit });
+    }
+    if changes {
+        store.notify(key);
+    }
+}
+
+/// Removes a key that has expired, if it has a string. All bits of a string are as old as the last one, so a new bit would bring
+/// the others back.
+fn drop_expired_string(store: &mut Store, key: &[u8]) {
+    let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
+    if store.passed(key) > 0 && store.get(key).is_none() && store.keys.object(key).is_some_and(has_string) {
+        store.clear(key);
+    }
+}
+
+/// Writes bytes into a string from a position on, and returns its new length. Zeros fill a gap before them. The key keeps
+/// its expiry.
+pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) -> usize {
+    store.refresh(key);
+    if store.format() >= PATCHES && from > GAP && base_of(store, key).is_none() {
+        // A counter or a short bitmap becomes a written value first, so that no frame holds the zeros of the gap.
+        let before = store.string(key).ok().flatten().filter(|before| before.len() < from - GAP);
+        if let Some(before) = before.map(Cow::into_owned) {
+            write_string(store, key, &before, true);
         }
     }
-
-    /// Replaces the content of a key with a string.
-    pub(crate) fn write(&mut self, key: &[u8], value: &[u8], keeps_expiry: bool) {
-        let hides = self.passed(key) > 0;
-        let rank = self.rank(key);
-        let increments = self.increments_under(key);
-        self.change(&Change::Write {
-            at: Target::key(key),
-            time: self.now + rank,
-            value: Bytes::new(value),
-            keeps_expiry: keeps_expiry || hides,
-            seen: borrowed(&increments),
-        });
-        if hides && !keeps_expiry {
-            self.set_expiry(key, NEVER);
-        }
+    let before = store.string(key).ok().flatten().unwrap_or_default();
+    let (end, length) = (before.len(), before.len().max(from + bytes.len()));
+    if store.format() < PATCHES || length - bytes.len() < SAVED || base_of(store, key).is_none() {
+        let mut whole = before.into_owned();
+        whole.resize(length, 0);
+        whole[from..from + bytes.len()].copy_from_slice(bytes);
+        write_string(store, key, &whole, true);
+        return length;
     }
-
-    /// Changes a bit of a string. `before` has the present bit and the length of the string. Other sites can change other bits at the
-    /// same time.
-    pub(crate) fn set_bit(&mut self, key: &[u8], at: u32, is_one: bool, before: (bool, usize)) {
-        let (byte, (old, length)) = ((at / 8) as usize, before);
-        let is_counter = self.get(key).is_some_and(|content| match content {
-            Content::Object(object) => object.scalar.has_sums(),
-            _ => true,
-        });
-        let changes = old != is_one || byte >= length;
-        if is_counter && !changes {
-            return;
-        }
-        if is_counter {
-            let string = self.string(key).ok().flatten().unwrap_or_default();
-            let known = string.get(byte).copied().unwrap_or(0);
-            let mask = 128 >> (at % 8);
-            self.write_part(key, byte, &[if is_one { known | mask } else { known & !mask }]);
-            return;
-        }
-        let digit = match is_one {
-            true => Digit::One,
-            false if byte + 1 >= length => Digit::LastZero,
-            false => Digit::Zero,
-        };
-        // Writing a 1 again protects it from a concurrent 0.
-        if is_one || changes {
-            self.drop_expired_string(key);
-            self.refresh(key);
-            self.make(&Change::Bit { key: Bytes::new(key), at, digit });
-        }
-        if changes {
-            note_watched(&mut self.watched, key);
-        }
+    for gap in (end..from.saturating_sub(GAP)).step_by(GAP) {
+        patch(store, key, gap + GAP - 1, b"\0");
     }
+    patch(store, key, from, bytes);
+    length
+}
 
-    /// Does the same with one search for the key, if it has a written string without an expiry and nothing else. Most keys
-    /// are like that. Returns false otherwise.
-    fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
-        self.before_change(key);
-        let dot = Dot::new(self.me, self.incarnations.known(self.me) + 1);
-        let since = if self.incarnations.time(dot) == 0 { 0 } else { self.now };
-        if !self.keys.overwrite(key, value, dot, self.now, since) {
-            return false;
-        }
-        let (at, value) = (Target::key(key), Bytes::new(value));
-        self.append(&Change::Write { at, time: self.now, value, keeps_expiry: false, seen: Vec::new() });
-        note_watched(&mut self.watched, key);
-        if self.changes.len() > FRAME {
-            self.seal();
-        }
-        true
-    }
+fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
+    let Some(base) = base_of(store, key) else { return };
+    let increments = store.increments_under(key);
+    let (key, from, bytes) = (Bytes::new(key), from as u64, Bytes::new(bytes));
+    store.change(&Change::Patch { key, base, time: store.now(), from, bytes, seen: borrowed(&increments) });
+}
+
+/// Returns the value that readers of a string see. Returns `None` for a counter.
+fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
+    let Some(content) = store.get(key) else { return Some(Base::Empty) };
+    let dot = content.object()?.scalar.base(&store.incarnations)?;
+    Some(match dot.incarnation() {
+        incarnation if incarnation == store.me() => Base::Own(dot.number()),
+        incarnation => Base::Other(store.incarnations.id(incarnation), dot.number()),
+    })
+}
+
+/// Replaces the content of a key with a string that the home has decided. It beats concurrent values, and among these the
+/// higher epoch counts.
+pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: bool) {
+    let before = store.homes.set_deciding(true);
+    write_string(store, key, value, keeps_expiry);
+    store.homes.set_deciding(before);
+}
+
+/// Returns the string under a key, for readers of its length or of a part.
+pub(crate) fn string_text<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Text<'a>>> {
+    Ok(store.of_kind(key, Kind::String)?.and_then(|content| content.text(&store.incarnations)))
 }
 
 #[cfg(test)]
@@ -94,7 +147,7 @@ mod tests {
     use quipu_crdt::{NodeName, ReplicaId};
 
     use super::*;
-    use crate::{FORMAT, Receipt, Replies};
+    use crate::{Database, FORMAT, Receipt, Replies, execute};
 
     #[test]
     fn an_overwritten_string_is_the_same_as_at_sites_that_receive_the_change() {
@@ -102,7 +155,7 @@ mod tests {
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         let run = |store: &mut Store, line: &str| {
             let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-            store.execute(&args, &mut Replies::default());
+            execute(store, Database::STORED, &args, &mut Replies::default());
         };
         paris.write_format(FORMAT);
         paris.set_time(1_000_000);

@@ -3,7 +3,7 @@
 use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::collections::block::{BYTES, ENTRIES};
-use crate::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store};
+use crate::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store, execute};
 
 const SITES: usize = 3;
 
@@ -31,7 +31,7 @@ impl Cluster {
 
     fn call(&mut self, site: usize, args: &[&[u8]]) -> Reply {
         let mut replies = Replies::default();
-        self.stores[site].execute(args, &mut replies);
+        execute(&mut self.stores[site], Database::STORED, args, &mut replies);
         self.settle(site);
         sorted(replies.take().remove(0))
     }

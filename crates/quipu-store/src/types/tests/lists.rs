@@ -169,6 +169,6 @@ fn a_list_does_what_a_vec_does() {
         }
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");
         call(&mut snapshot, &[b"DEL", b"l"]);
-        assert_eq!(snapshot.remembered(), 0);
+        assert_eq!(snapshot.keys.remembered(), 0);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_crdt::ReplicaId;
 
 use crate::testing::{say, store};
-use crate::{Cursor, Receipt, Replies, Reply, Store};
+use crate::{Cursor, Database, Receipt, Replies, Reply, Store};
 
 fn parts(reply: Reply) -> Vec<Reply> {
     if let Reply::Array(parts) = reply { parts } else { Vec::new() }
@@ -285,11 +285,11 @@ fn damaged_snapshots_do_no_harm() {
 fn a_watched_stream_changes_with_its_entries() {
     let mut store = store("paris", 1);
     say(&mut store, "XADD x 1-1 f v");
-    let before = store.digest(b"x");
+    let before = crate::digest(&mut store, b"x");
     say(&mut store, "XADD x 1-2 f v");
-    assert_ne!(store.digest(b"x"), before);
+    assert_ne!(crate::digest(&mut store, b"x"), before);
     say(&mut store, "XDEL x 1-2");
-    assert_eq!(store.digest(b"x"), before);
+    assert_eq!(crate::digest(&mut store, b"x"), before);
 }
 
 #[test]
@@ -300,16 +300,18 @@ fn a_waiting_reader_begins_after_what_is_there() {
     say(&mut paris, "XADD x * f early");
     say(&mut tokyo, "XADD x * f late");
     let command = crate::Command::find(b"xread").unwrap();
-    let args = tokyo.with_places(command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"]).unwrap();
+    let args =
+        crate::with_places(&tokyo, Database::STORED, command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"])
+            .unwrap();
     let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-    let wanted = tokyo.wanted(command, &args).remove(0).1;
-    assert!(!tokyo.offers(b"x", &wanted));
+    let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args).remove(0).1;
+    assert!(!wanted.is_offered(&tokyo, b"x"));
     for frame in paris.take_frames() {
         assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
     }
-    assert!(tokyo.offers(b"x", &wanted));
+    assert!(wanted.is_offered(&tokyo, b"x"));
     let mut replies = Replies::default();
-    tokyo.run(command, &args, &mut replies);
+    crate::run(&mut tokyo, Database::STORED, command, &args, &mut replies);
     let streams = parts(replies.take().remove(0));
     let found = ids(parts(streams.into_iter().next().unwrap()).swap_remove(1));
     assert!(found.len() == 1 && found[0].starts_with("1000-"), "{found:?}");

@@ -10,6 +10,7 @@ pub(crate) mod unions;
 use std::collections::BTreeMap;
 
 use super::SortedSet;
+use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
 use crate::format::SCORES;
 use crate::number::Number;
@@ -23,40 +24,24 @@ use ranges::write_members;
 
 const NOT_A_NUMBER: Failure = Failure::new("ERR resulting score is not a number (NaN)");
 
-impl Store {
-    pub(crate) fn scores(&self, key: &[u8]) -> Result<Option<&SortedSet>> {
-        self.part(key)
+/// Replaces the content of a key with a sorted set, and replies with its length.
+pub(crate) fn keep_scores(
+    store: &mut Store,
+    key: &[u8],
+    members: &[(Vec<u8>, f64)],
+    out: &mut dyn Output,
+) -> Result {
+    store.require(SCORES, "sorted sets")?;
+    if store.keys.table().find(key).is_some() {
+        store.clear(key);
     }
-
-    /// Fails if some site cannot read sorted sets yet.
-    pub(crate) const fn needs_scores(&self) -> Result {
-        if self.format() < SCORES {
-            return Err(Failure::new(
-                "ERR some sites of the cluster run an older Quipu, which has no sorted sets",
-            ));
-        }
-        Ok(())
+    if !members.is_empty() {
+        let members: Vec<_> = members.iter().map(|(member, score)| (&member[..], *score)).collect();
+        store.refresh(key);
+        write_scores(store, key, Rule::Set, &members);
     }
-
-    /// Replaces the content of a key with a sorted set, and replies with its length.
-    pub(crate) fn keep_scores(
-        &mut self,
-        key: &[u8],
-        members: &[(Vec<u8>, f64)],
-        out: &mut dyn Output,
-    ) -> Result {
-        self.needs_scores()?;
-        if self.keys.table().find(key).is_some() {
-            self.clear(key);
-        }
-        if !members.is_empty() {
-            let members: Vec<_> = members.iter().map(|(member, score)| (&member[..], *score)).collect();
-            self.refresh(key);
-            self.write_scores(key, Rule::Set, &members);
-        }
-        integer_of(members.len(), out);
-        Ok(())
-    }
+    integer_of(members.len(), out);
+    Ok(())
 }
 
 /// The options of `ZADD`.
@@ -148,7 +133,7 @@ pub(crate) fn zadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 
 /// Writes scores, and returns how many members are new and how many have another score.
 fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options) -> Result<(usize, usize)> {
-    let set = store.scores(key)?;
+    let set = store.part::<SortedSet>(key)?;
     let (mut added, mut changed) = (0, 0);
     // The members that this command names several times.
     let mut latest = BTreeMap::new();
@@ -163,10 +148,10 @@ fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options
             latest.insert(*member, new);
         }
     }
-    store.needs_scores()?;
+    store.require(SCORES, "sorted sets")?;
     if !written.is_empty() {
         store.refresh(key);
-        store.write_scores(key, options.rule(), &written);
+        write_scores(store, key, options.rule(), &written);
     }
     Ok((added, changed))
 }
@@ -190,9 +175,9 @@ fn increment(
     options: &Options,
     out: &mut dyn Output,
 ) -> Result {
-    let known = store.scores(key)?.and_then(|set| set.score(member));
+    let known = store.part::<SortedSet>(key)?.and_then(|set| set.score(member));
     let new = options.apply(known, by)?;
-    store.needs_scores()?;
+    store.require(SCORES, "sorted sets")?;
     let Some(new) = new else {
         out.null();
         return Ok(());
@@ -200,29 +185,29 @@ fn increment(
     if by != 0.0 || known.is_none() {
         store.refresh(key);
         match Number::of_float(by).filter(|_| new.is_finite()) {
-            Some(by) => store.increment_score(key, member, by),
-            None => store.write_scores(key, Rule::Set, &[(member, new)]),
+            Some(by) => increment_score(store, key, member, by),
+            None => write_scores(store, key, Rule::Set, &[(member, new)]),
         }
     }
-    out.double(store.scores(key)?.and_then(|set| set.score(member)).unwrap_or(new));
+    out.double(store.part::<SortedSet>(key)?.and_then(|set| set.score(member)).unwrap_or(new));
     Ok(())
 }
 
 pub(crate) fn zrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     let mut there = arguments[1..].to_vec();
     there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
     there.sort_unstable();
     there.dedup();
     if !there.is_empty() {
-        store.remove_scores(arguments[0], &there);
+        remove_scores(store, arguments[0], &there);
     }
     integer_of(there.len(), out);
     Ok(())
 }
 
 pub(crate) fn zcard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.scores(arguments[0])?.map_or(0, SortedSet::len), out);
+    integer_of(store.part::<SortedSet>(arguments[0])?.map_or(0, SortedSet::len), out);
     Ok(())
 }
 
@@ -234,12 +219,12 @@ fn double_or_null(score: Option<f64>, out: &mut dyn Output) {
 }
 
 pub(crate) fn zscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    double_or_null(store.scores(arguments[0])?.and_then(|set| set.score(arguments[1])), out);
+    double_or_null(store.part::<SortedSet>(arguments[0])?.and_then(|set| set.score(arguments[1])), out);
     Ok(())
 }
 
 pub(crate) fn zmscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     out.array(arguments.len() - 1);
     arguments[1..].iter().for_each(|member| double_or_null(set.and_then(|set| set.score(member)), out));
     Ok(())
@@ -259,7 +244,7 @@ fn rank(
     out: &mut dyn Output,
     shown: impl Fn(usize, usize) -> usize,
 ) -> Result {
-    let found = store.scores(arguments[0])?.and_then(|set| {
+    let found = store.part::<SortedSet>(arguments[0])?.and_then(|set| {
         let rank = set.rank(set.score(arguments[1])?, arguments[1]);
         Some(shown(rank, set.len()))
     });
@@ -273,7 +258,7 @@ fn rank(
 pub(crate) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let random = Random::parse(&arguments[1..], "withscores")?;
     let mut rng = store.rng.clone();
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     let entry = |index| set?.nth(index);
     random.reply(set.map_or(0, SortedSet::len), &mut rng, entry, |score, out| out.double(score), out);
     store.rng = rng;
@@ -282,7 +267,7 @@ pub(crate) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut
 
 pub(crate) fn zscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Members)?;
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
@@ -320,7 +305,7 @@ fn pop(store: &mut Store, arguments: Arguments<'_>, is_last: bool, out: &mut dyn
         [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
         _ => return Err(Failure::SYNTAX),
     };
-    store.scores(arguments[0])?;
+    store.part::<SortedSet>(arguments[0])?;
     let taken = take(store, arguments[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
         (None, [(member, score)]) => {
@@ -335,7 +320,7 @@ fn pop(store: &mut Store, arguments: Arguments<'_>, is_last: bool, out: &mut dyn
 
 /// Removes the first or last members of a sorted set, and returns them in this order.
 pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -> Vec<(Vec<u8>, f64)> {
-    let set = store.scores(key).ok().flatten();
+    let set = store.part::<SortedSet>(key).ok().flatten();
     let taken = set.map_or_else(Vec::new, |set| {
         let count = count.min(set.len());
         let ranks = if is_last { set.len() - count..set.len() } else { 0..count };
@@ -346,7 +331,7 @@ pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -
         members
     });
     if !taken.is_empty() {
-        store.remove_scores(key, &taken.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
+        remove_scores(store, key, &taken.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
     }
     taken
 }
@@ -369,7 +354,7 @@ pub(crate) fn zmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
         return Err(Failure::SYNTAX);
     }
     for key in keys {
-        if store.scores(key)?.is_some() {
+        if store.part::<SortedSet>(key)?.is_some() {
             let taken = take(store, key, count, is(end, "max"));
             out.array(2);
             out.bulk(key_at(key));
@@ -394,7 +379,7 @@ pub(crate) fn blocking_pop(
     out: &mut dyn Output,
 ) -> Result {
     first_with_elements(arguments, out, |key, out| {
-        store.scores(key)?;
+        store.part::<SortedSet>(key)?;
         let taken = take(store, key, 1, is_last).pop();
         if let Some((member, score)) = &taken {
             out.array(3);

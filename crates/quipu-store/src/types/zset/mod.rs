@@ -5,7 +5,7 @@
 
 pub(crate) mod commands;
 mod many;
-mod writes;
+pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -23,7 +23,6 @@ use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::collections::block::ENTRIES;
 use crate::collections::{Block, Either, Table};
 use crate::number::Number;
-use crate::store::Store;
 use crate::types::string::{Rule, Written, score_in};
 pub(crate) use many::Entry as Member;
 use many::{Many, is_before};
@@ -470,10 +469,6 @@ impl Part for SortedSet {
             scalar.rename(name);
             many.change(member, |known| *known = scalar);
         }
-    }
-
-    fn write_to(&self, store: &mut Store, key: &[u8]) {
-        store.write_scores(key, Rule::Set, &self.range(0..usize::MAX).collect::<Vec<_>>());
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {

@@ -42,10 +42,10 @@ fn keys_that_another_site_uses_are_not_taken_first() {
         for minute in 1..20 {
             sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + minute * 60_000));
             (0..20).for_each(|key| _ = sites.call(1, &line.replace("KEY", &(key % 10).to_string())));
-            let read = sites.stores[1].take_read();
+            let read = sites.stores[1].keys.take_read();
             // Each key is told once a minute.
             assert_eq!(read.len(), if line.starts_with("GET") { 10 } else { 0 });
-            sites.stores[0].note_read_elsewhere(&read);
+            sites.stores[0].keys.note_read_elsewhere(&read);
             sites.heal();
         }
         (0..80).for_each(|_| _ = sites.stores[0].evict());

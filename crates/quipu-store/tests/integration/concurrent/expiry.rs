@@ -1,7 +1,7 @@
 //! Expiries that pass while two sites are apart, since format 5.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{Cursor, FORMAT, Frame, OLDEST, Receipt, Replies, Store};
+use quipu_store::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Store, execute};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -122,11 +122,11 @@ fn nothing_is_left_of_what_has_expired() {
     sites.call(1, "EXPIRE s 5");
     sites.heal();
     remove_expired(&mut sites, 0, BEGIN + 10_000);
-    assert_eq!(sites.stores.each_ref().map(Store::remembered), [1, 1]);
+    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [1, 1]);
     assert_eq!(show(&sites.call(1, "SMEMBERS s")), "{new}");
     sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 20_000));
     remove_expired(&mut sites, 0, BEGIN + 20_000);
-    assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0]);
+    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     store.set_time(BEGIN + 30_000);
     let mut call = |line: &str| {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&args, &mut Replies::default());
+        execute(store, Database::STORED, &args, &mut Replies::default());
     };
     for line in ["SADD new x", "EXPIRE new 5", "SADD old y"] {
         call(line);
@@ -150,7 +150,7 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     let known = store.version();
     assert_ne!(known, version);
     store.expire(BEGIN + 20_000, BEGIN + 100_000, &known, 100);
-    assert_eq!(store.remembered(), 1);
+    assert_eq!(store.keys.remembered(), 1);
     // The other site has prolonged what it knows.
     sites.stores[1].set_time(BEGIN + 50_000);
     sites.call(1, "EXPIRE old 500");
@@ -258,9 +258,9 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
     for frame in sites.stores[0].take_frames().collect::<Vec<_>>() {
         sites.stores[1].receive(&frame.bytes).unwrap();
     }
-    assert_eq!(sites.stores[1].remembered(), 1);
+    assert_eq!(sites.stores[1].keys.remembered(), 1);
     sites.call(1, "FLUSHALL");
-    assert_eq!(sites.stores[1].remembered(), 0);
+    assert_eq!(sites.stores[1].keys.remembered(), 0);
 }
 
 #[test]
@@ -270,7 +270,7 @@ fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_
     for (seconds, line) in [(0, "SET k v PX 1000"), (5, "SET other v")] {
         first.set_time(BEGIN + 1000 * seconds);
         let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        first.execute(&args, &mut Replies::default());
+        execute(&mut first, Database::STORED, &args, &mut Replies::default());
         for frame in first.take_frames() {
             second.receive(&frame.bytes).unwrap();
         }
@@ -286,7 +286,7 @@ fn a_call_gives_up_if_too_many_expiries_are_not_known_everywhere() {
     store.set_time(BEGIN);
     let set = |store: &mut Store, key: &str, seconds: &str| {
         let args = ["SET", key, "v", "EX", seconds].map(str::as_bytes);
-        store.execute(&args, &mut Replies::default());
+        execute(store, Database::STORED, &args, &mut Replies::default());
         store.take_frames().for_each(drop);
     };
     set(&mut store, "known", "9");

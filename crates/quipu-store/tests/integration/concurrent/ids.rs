@@ -1,6 +1,6 @@
 //! Increments of counters that have ids.
 
-use quipu_store::{FORMAT, Replies, Reply, Store};
+use quipu_store::{Database, FORMAT, Replies, Reply, Store, execute};
 
 use super::{Sites, show};
 
@@ -55,7 +55,7 @@ fn an_id_belongs_to_one_counter_and_one_number() {
     let mut ask = |line: &str| {
         let mut replies = Replies::default();
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&args, &mut replies);
+        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
         show(&replies.take()[0])
     };
     for (line, reply) in [
@@ -99,7 +99,12 @@ fn an_expired_counter_begins_anew_without_the_events_that_it_had() {
 fn ids_need_the_newest_release_at_every_site() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
-    sites.stores[0].execute(&[b"QUIPU.INCRBY", b"k", b"1", b"ID", b"x"], &mut replies);
+    execute(
+        &mut sites.stores[0],
+        Database::STORED,
+        &[b"QUIPU.INCRBY", b"k", b"1", b"ID", b"x"],
+        &mut replies,
+    );
     assert!(show(&replies.take()[0]).starts_with("ERR some sites of the cluster run an older Quipu"));
-    assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0]);
+    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
 }

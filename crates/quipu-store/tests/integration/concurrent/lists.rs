@@ -1,6 +1,6 @@
 //! Lists.
 
-use quipu_store::{FORMAT, Receipt, Replies, Reply, Store};
+use quipu_store::{Database, FORMAT, Receipt, Replies, Reply, Store, execute};
 
 use super::{Sites, lines, show};
 
@@ -134,7 +134,7 @@ fn nothing_is_left_of_a_removed_list() {
         sites.heal();
         lines(removal).for_each(|line| _ = sites.call(0, line));
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0], "{removal}");
+        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
     }
 }
 
@@ -144,7 +144,7 @@ fn lists_need_the_newest_release_at_every_site() {
     let mut replies = Replies::default();
     for line in ["LPUSH l a", "RPUSH l a b"] {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&args, &mut replies);
+        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
         let text = "ERR some sites of the cluster run an older Quipu, which has no lists";
         assert_eq!(show(&replies.take()[0]), text, "{line}");
     }

@@ -1,6 +1,6 @@
 //! Sorted sets.
 
-use quipu_store::{FORMAT, Replies};
+use quipu_store::{Database, FORMAT, Replies, execute};
 
 use super::{Sites, show};
 
@@ -75,7 +75,7 @@ fn nothing_is_left_of_a_removed_sorted_set() {
         sites.heal();
         sites.call(0, removal);
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(quipu_store::Store::remembered), [0, 0], "{removal}");
+        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
     }
 }
 
@@ -85,7 +85,7 @@ fn sorted_sets_need_the_newest_release_at_every_site() {
     let mut replies = Replies::default();
     for line in ["ZADD z 1 a", "ZINCRBY z 1 a", "ZUNIONSTORE z 1 y", "ZRANGESTORE z y 0 1"] {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        sites.stores[0].execute(&args, &mut replies);
+        execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
         let text = "ERR some sites of the cluster run an older Quipu, which has no sorted sets";
         assert_eq!(show(&replies.take()[0]), text, "{line}");
     }

@@ -1,6 +1,7 @@
 //! Stocks that two sites change at the same time.
 
 use super::{BEGIN, Cursor, FORMAT, NodeName, ReplicaId, Replies, Reply, Sites, Store, lines};
+use quipu_store::{Database, execute};
 
 /// Returns two linked sites, of which the first has ten pieces.
 fn shops() -> Sites {
@@ -10,9 +11,9 @@ fn shops() -> Sites {
 fn shops_of(format: u8) -> Sites {
     let mut sites = Sites::of(format);
     for (site, other) in [(0, "b"), (1, "a")] {
-        sites.stores[site].set_directories(vec![site as u64 + 1]);
-        sites.stores[site].note_linked(other, true);
-        sites.stores[site].note_directory(other, 2 - site as u64);
+        sites.stores[site].directories.set_own(vec![site as u64 + 1]);
+        sites.stores[site].peers.note_linked(other, true);
+        sites.stores[site].directories.note_other(other, 2 - site as u64);
     }
     sites.call(0, "QUIPU.STOCK ADD k 10");
     sites.heal();
@@ -23,7 +24,7 @@ fn shops_of(format: u8) -> Sites {
 fn shown(sites: &mut Sites) -> [(i64, i64); 2] {
     sites.heal();
     [0, 1].map(|site| {
-        let stock = sites.stores[site].stock(b"k");
+        let stock = quipu_store::stock_of(&sites.stores[site], b"k");
         (stock.here, stock.left())
     })
 }
@@ -90,7 +91,7 @@ fn an_addition_beside_a_removal_is_shown_as_lost() {
     sites.call(0, "QUIPU.STOCK ADD k 5");
     sites.call(1, "DEL k");
     assert_eq!(shown(&mut sites), [(0, 0); 2]);
-    assert_eq!(sites.stores[1].stock(b"k").lost, 5);
+    assert_eq!(quipu_store::stock_of(&sites.stores[1], b"k").lost, 5);
 }
 
 #[test]
@@ -123,7 +124,7 @@ fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
     let mut sites = shops();
     for args in [["RENAME", "k", "j"], ["RENAMENX", "k", "j"], ["MOVE", "k", "1"]] {
         let mut replies = Replies::default();
-        sites.stores[1].execute(&args.map(str::as_bytes), &mut replies);
+        execute(&mut sites.stores[1], Database::STORED, &args.map(str::as_bytes), &mut replies);
         assert!(matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units")));
     }
     sites.call(0, "RENAME k j");
@@ -139,7 +140,12 @@ fn a_gift_beside_a_restore_is_no_part_of_the_restored_stock() {
         sites.call(1, "COPY k saved");
         sites.call(0, "QUIPU.STOCK GIVE k 7 b");
         if is_dump {
-            sites.stores[1].execute(&[b"RESTORE", b"k", b"0", &dump, b"REPLACE"], &mut Replies::default());
+            execute(
+                &mut sites.stores[1],
+                Database::STORED,
+                &[b"RESTORE", b"k", b"0", &dump, b"REPLACE"],
+                &mut Replies::default(),
+            );
         } else {
             sites.call(1, "COPY saved k REPLACE");
         }
@@ -190,7 +196,12 @@ fn no_mix_of_removals_and_expiries_makes_pieces() {
                 }
             };
             let mut replies = Replies::default();
-            sites.stores[site].execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+            execute(
+                &mut sites.stores[site],
+                Database::STORED,
+                &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+                &mut replies,
+            );
             match replies.take()[..] {
                 [Reply::Integer(_)] if line.contains("TAKE") => sold += count,
                 [Reply::Integer(1)] if line == "DEL k" => {
@@ -222,7 +233,7 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     let (id, source) = (ReplicaId::new(NodeName::new("c"), 1), &sites.stores[0]);
     let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
     absent.add_chunk(&source.snapshot_chunk(Cursor::default(), 1000).0).unwrap();
-    absent.execute(&[b"PERSIST", b"k"], &mut Replies::default());
+    execute(&mut absent, Database::STORED, &[b"PERSIST", b"k"], &mut Replies::default());
     sites.stores[1].set_time(BEGIN + 2000);
     sites.call(1, "QUIPU.STOCK TAKE k 5");
     sites.heal();

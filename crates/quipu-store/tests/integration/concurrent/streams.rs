@@ -1,6 +1,6 @@
 //! Streams.
 
-use quipu_store::{FORMAT, Receipt, Reply, Store};
+use quipu_store::{FORMAT, Receipt, Reply};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -99,7 +99,7 @@ fn an_empty_stream_exists_until_it_is_removed() {
         assert_eq!(sites.call(1, "EXISTS x"), Reply::Integer(1));
         lines(removal).for_each(|line| _ = sites.call(0, line));
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(Store::remembered), [0, 0], "{removal}");
+        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
     }
 }
 

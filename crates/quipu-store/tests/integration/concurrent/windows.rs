@@ -1,6 +1,6 @@
 //! Windows: events of the last minutes.
 
-use quipu_store::{FORMAT, OLDEST, Replies, Reply};
+use quipu_store::{Database, FORMAT, OLDEST, Replies, Reply, execute};
 
 use super::{BEGIN, Sites};
 
@@ -42,7 +42,12 @@ fn a_wrong_option_is_refused() {
     let mut refused = |option: &str, expected: &str| {
         let line = format!("QUIPU.WINDOW ADD views 1 {option}");
         let mut replies = Replies::default();
-        sites.stores[0].execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+        execute(
+            &mut sites.stores[0],
+            Database::STORED,
+            &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+            &mut replies,
+        );
         assert_eq!(replies.take(), [Reply::Error(expected.to_owned())], "{option}");
     };
     for time in [NOW / 1000, NOW * 1000, 0] {
@@ -113,7 +118,7 @@ fn another_hash_is_no_window() {
         for line in [format!("QUIPU.WINDOW ADD {key} 1"), format!("QUIPU.WINDOW COUNT {key}")] {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let mut replies = Replies::default();
-            sites.stores[0].execute(&args, &mut replies);
+            execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
             assert!(matches!(replies.take()[..], [Reply::Error(_)]), "{line}");
         }
         assert_eq!(sites.call(0, &format!("TTL {key}")), Reply::Integer(-1));

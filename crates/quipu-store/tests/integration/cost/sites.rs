@@ -1,7 +1,7 @@
 //! Two sites with data of every shape, and the lines of `cases.txt`.
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{FORMAT, Frame, Receipt, Replies, Reply, Store};
+use quipu_store::{Database, FORMAT, Frame, Receipt, Replies, Reply, Script, Store, execute};
 
 const NOW: u64 = 1_700_000_000_000;
 
@@ -11,6 +11,8 @@ pub(super) type Work<'a> = &'a mut dyn FnMut();
 /// The site that runs the commands, and one that applies their changes.
 pub(super) struct Sites {
     stores: [Store; 2],
+    /// The database of the first site's commands.
+    database: Database,
     /// The values of `N` and `M`.
     sizes: (usize, usize),
     /// The last reply that was a string.
@@ -25,12 +27,12 @@ impl Sites {
             store.set_time(NOW);
             store
         });
-        let mut sites = Self { stores, sizes: (size, shorter), last: Vec::new() };
-        sites.stores[0].load_script(b"return redis.call('HGET', KEYS[1], 'f1')").unwrap();
+        let mut sites = Self { stores, database: Database::STORED, sizes: (size, shorter), last: Vec::new() };
+        Script::load(&mut sites.stores[0], b"return redis.call('HGET', KEYS[1], 'f1')").unwrap();
         let library = "#!lua name=costs\nredis.register_function{function_name = 'field', flags = {'no-writes'}, \
             callback = function(keys) return redis.call('HGET', keys[1], 'f1') end}";
         let mut replies = Replies::default();
-        sites.stores[0].function(&[b"LOAD", library.as_bytes()], &mut replies);
+        quipu_store::run_function_command(&mut sites.stores[0], &[b"LOAD", library.as_bytes()], &mut replies);
         sites.check("FUNCTION LOAD", replies);
         sites
     }
@@ -38,7 +40,9 @@ impl Sites {
     /// Runs a step, and lets the sites exchange their changes.
     pub(super) fn step(&mut self, line: &str, run: usize) {
         match line.split_once(' ') {
-            Some(("select", database)) => self.stores[0].select(database.parse().unwrap()).unwrap(),
+            Some(("select", number)) => {
+                self.database = self.stores[0].database(number.parse().unwrap()).unwrap()
+            }
             Some(("wait", millis)) => {
                 self.stores
                     .iter_mut()
@@ -59,7 +63,7 @@ impl Sites {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let ([here, there], mut replies, mut frames) = (&mut self.stores, Replies::default(), Vec::new());
         measured(&mut || {
-            here.execute(&args, &mut replies);
+            execute(here, self.database, &args, &mut replies);
             frames.extend(here.take_frames());
         });
         measured(&mut || receive(there, &frames));
@@ -74,7 +78,12 @@ impl Sites {
         let (args, mut replies) = (self.args(line, run), Replies::default());
         for number in 1..=count {
             let args: Vec<_> = args.iter().map(|arg| numbered(arg, counted.map(|_| number), site)).collect();
-            self.stores[site].execute(&args.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut replies);
+            execute(
+                &mut self.stores[site],
+                if site == 0 { self.database } else { Database::STORED },
+                &args.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+                &mut replies,
+            );
         }
         self.check(line, replies);
     }

@@ -1,22 +1,29 @@
 //! Commands that count an event once, however often they are repeated.
 
+use serde_bytes::Bytes;
+
 use super::whole_sum;
 use crate::format::IDS;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::keyspace::Object;
+use crate::number::Number;
+use crate::protocol::{Arguments, Failure, Output, Result, Usage, integer, is};
 use crate::store::Store;
-use crate::types::Kind;
-use crate::types::counter::ids::Digest;
+use crate::types::change::{Change, Target};
+use crate::types::counter::ids::{Digest, IdChange};
+use crate::types::{AnyChange, Kind};
+
+pub(crate) const INCRBY_USAGE: Usage<'_> = Usage { name: "quipu.incrby", calls: &["key n ID id"] };
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, by) = (arguments[0], integer(arguments[1])?);
     if !is(arguments[2], "id") {
-        return Err(Failure::wrong_number("quipu.incrby"));
+        return Err(INCRBY_USAGE.failure());
     }
     let (sum, new) = look(store, key, by, arguments[3])?;
     if let Some(id) = new {
         store.refresh(key);
-        store.count_once(key, id, by);
+        count_once(store, key, id, by);
     }
     out.integer(sum);
     Ok(())
@@ -31,7 +38,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         return Err(Failure::new("ERR the id is empty, so it cannot tell one event from another"));
     }
     let id = digest(id);
-    let known = store.counted(key, &id);
+    let known = counted(store, key, &id);
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(Failure::from(format!("ERR this id was counted with {known}")));
     }
@@ -44,4 +51,20 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
 fn digest(id: &[u8]) -> Digest {
     let hash = sha1_smol::Sha1::from(id).digest().bytes();
     *hash.first_chunk().expect("a hash has 20 bytes")
+}
+
+/// Returns the number that was counted with an id of a key, if the id is known.
+fn counted(store: &Store, key: &[u8], id: &Digest) -> Option<i64> {
+    store.keys.object(key).and_then(Object::ids).and_then(|ids| ids.get(id))
+}
+
+/// Adds to a counter, and remembers the id; the caller has checked that the id is new and that the sum fits.
+pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
+    let at = Target::key(key);
+    store.fold(at);
+    let own = store.keys.content(key).and_then(|content| content.own_increments(&at, store.me()));
+    let total =
+        own.map_or(Number::ZERO, |increments| increments.total).plus(&by.into()).fitted(store.format());
+    let change = AnyChange::Ids(IdChange { id, total, by });
+    store.change(&Change::Part { key: Bytes::new(key), change });
 }

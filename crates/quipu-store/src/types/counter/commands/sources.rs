@@ -4,8 +4,12 @@
 //! whichever site its consumer runs.
 
 use crate::number::parse_integer;
-use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, is};
+use crate::protocol::{Arguments, Failure, Output, Result, Usage, bulk_or_null, is};
 use crate::store::Store;
+use crate::types::string::writes::claim;
+
+pub(crate) const FROM_USAGE: Usage<'_> =
+    Usage { name: "quipu.from", calls: &["source [position [AFTER previous]]"] };
 
 /// A place in a log: a number, or two with a hyphen, as the ids of streams.
 type Place = (u64, u64);
@@ -22,13 +26,13 @@ pub(crate) fn from(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         }
         [position] => (position, last),
         [position, after, previous] if is(after, "after") => (position, place(previous)?),
-        _ => return Err(Failure::wrong_number("quipu.from")),
+        _ => return Err(FROM_USAGE.failure()),
     };
     if place(position)? <= last || previous != last {
         out.null();
     } else {
         store.refresh(arguments[0]);
-        store.claim(arguments[0], position, false);
+        claim(store, arguments[0], position, false);
         out.status("OK");
     }
     Ok(())

@@ -6,11 +6,15 @@
 
 use std::ops::Range;
 
-use crate::command::usage;
 use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, Usage, integer, is};
 use crate::store::Store;
+use crate::types::hash::Fields;
+use crate::types::hash::writes::increment_field;
+
+pub(crate) const WINDOW_USAGE: Usage<'_> =
+    Usage { name: "quipu.window", calls: &["ADD key n [AT ms] [LAST seconds]", "COUNT key [LAST seconds]"] };
 
 /// The length of a new window in seconds, unless a command says something else.
 const SECONDS: i64 = 3600;
@@ -40,7 +44,7 @@ struct Options {
 
 impl Options {
     fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
-        let misuse = || Failure::wrong_number("quipu.window");
+        let misuse = || WINDOW_USAGE.failure();
         let (pairs, []) = args.as_chunks::<2>() else { return Err(misuse()) };
         let (mut at, mut seconds) = (now, window.seconds);
         for [option, value] in pairs {
@@ -84,7 +88,7 @@ pub(crate) fn window(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     match arguments {
         [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
         [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
-        _ => usage::help("quipu.window", arguments, out),
+        _ => WINDOW_USAGE.help(arguments, out),
     }
 }
 
@@ -103,7 +107,7 @@ fn add(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Res
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
     let sum = sum.checked_add(by).ok_or(Failure::OVERFLOW)?;
     store.refresh(key);
-    store.increment_field(key, begin.to_string().as_bytes(), Number::from(by));
+    increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
     // Another site can have removed the field meanwhile, so each bucket brings it again.
     if options.seconds != window.seconds || is_new && options.seconds != SECONDS {
         store.write_field(key, LENGTH, options.seconds.to_string().as_bytes());
@@ -149,7 +153,7 @@ impl Window {
         let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
         let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
         for (name, value) in
-            store.fields(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
+            store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
         {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
             match (begin, parse_integer(&value)) {

@@ -2,11 +2,14 @@
 
 use serde_bytes::Bytes;
 
+use super::groups::{find_group, progress_with};
 use super::{end, id, write_entry};
 use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
+use crate::types::stream::Stream;
 use crate::types::stream::groups::{GroupChange, Progress};
 use crate::types::stream::id::Id;
+use crate::types::stream::writes::change_group;
 
 /// Pending entries that `XAUTOCLAIM` looks at for each one that it may take.
 const LOOKS: usize = 10;
@@ -30,7 +33,7 @@ impl Claimed {
         out: &mut dyn Output,
     ) -> Result {
         let Self { taken, removed } = self;
-        let stream = store.stream(key)?;
+        let stream = store.part::<Stream>(key)?;
         out.array(taken.len());
         for (id, _) in &taken {
             if only_ids {
@@ -40,12 +43,12 @@ impl Claimed {
             }
         }
         if !removed.is_empty() {
-            store.change_group(key, name, 0, GroupChange::Acknowledge(removed));
+            change_group(store, key, name, 0, GroupChange::Acknowledge(removed));
         }
         if !taken.is_empty() || progress.is_some() {
             let consumer = Bytes::new(consumer);
             let change = GroupChange::Take { consumer, time, entries: taken, progress };
-            store.change_group(key, name, birth, change);
+            change_group(store, key, name, birth, change);
         }
         Ok(())
     }
@@ -110,7 +113,7 @@ impl Options {
 /// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, name, consumer, idle, rest @ ..] = arguments else { return Err(Failure::SYNTAX) };
-    let (stream, group) = store.group(key, name, "")?;
+    let (stream, group) = find_group(store, key, name, "")?;
     let (idle, now) = (least_idle(idle, "XCLAIM")?, store.now());
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
     let options = Options::parse(&rest[ids.len()..], now.cast_signed())?;
@@ -130,7 +133,7 @@ pub(crate) fn xclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     // A Redis that is followed tells in this way what it has handed out.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream.undelivered(group).take_while(|(id, _)| *id <= options.last).collect();
-        Progress { last: options.last, ..store.progress(stream, group, &new) }
+        Progress { last: options.last, ..progress_with(store, stream, group, &new) }
     });
     let time = options.time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
     let birth = group.birth;
@@ -166,7 +169,7 @@ pub(crate) fn xautoclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut 
             _ => return Err(Failure::SYNTAX),
         };
     }
-    let (stream, group) = store.group(key, name, "")?;
+    let (stream, group) = find_group(store, key, name, "")?;
     let (mut claimed, mut looks) = (Claimed::default(), count.saturating_mul(LOOKS));
     let mut pending = group.pending.from(first);
     let next = loop {

@@ -8,61 +8,66 @@ use super::reading::Reading;
 use super::{end, id, write_entry};
 use crate::causal::Dot;
 use crate::database::key_at;
+use crate::format::STREAMS;
 use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{Group, GroupChange, Progress};
 use crate::types::stream::id::Id;
 use crate::types::stream::pending::Pending;
+use crate::types::stream::writes::{change_group, new_birth, set_last_id};
 
 const NO_STREAM: Failure = Failure::new(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
 );
 
-impl Store {
-    /// Returns a group of a stream, or the error that there is none.
-    pub(crate) fn group(&self, key: &[u8], name: &[u8], place: &str) -> Result<(&Stream, &Group)> {
-        let found = self.stream(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
-        found.ok_or_else(|| {
-            Failure::no_group(format_args!(
-                "No such key '{}' or consumer group '{}'{place}",
-                text(key),
-                text(name)
-            ))
-        })
-    }
+/// Returns a group of a stream, or the error that there is none.
+pub(crate) fn find_group<'a>(
+    store: &'a Store,
+    key: &[u8],
+    name: &[u8],
+    place: &str,
+) -> Result<(&'a Stream, &'a Group)> {
+    let found = store.part::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
+    found.ok_or_else(|| {
+        Failure::no_group(format_args!(
+            "No such key '{}' or consumer group '{}'{place}",
+            text(key),
+            text(name)
+        ))
+    })
+}
 
-    /// Returns the step of a group's place with which these entries are delivered.
-    pub(crate) fn progress(&self, stream: &Stream, group: &Group, new: &[(Id, Dot)]) -> Progress {
-        let mut numbers = BTreeMap::new();
-        for (_, dot) in new {
-            let number: &mut u64 = numbers.entry(dot.incarnation()).or_default();
-            *number = dot.number().max(*number);
-        }
-        let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
-        Progress {
-            turn: group.turn,
-            numbers: numbers
-                .into_iter()
-                .map(|(incarnation, number)| (self.incarnations.id(incarnation), number))
-                .collect(),
-            last: ids.iter().copied().max().unwrap_or_default(),
-            read: stream.read_with(group, &ids),
-        }
+/// Returns the step of a group's place with which these entries are delivered.
+pub(super) fn progress_with(store: &Store, stream: &Stream, group: &Group, new: &[(Id, Dot)]) -> Progress {
+    let mut numbers = BTreeMap::new();
+    for (_, dot) in new {
+        let number: &mut u64 = numbers.entry(dot.incarnation()).or_default();
+        *number = dot.number().max(*number);
     }
+    let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
+    Progress {
+        turn: group.turn,
+        numbers: numbers
+            .into_iter()
+            .map(|(incarnation, number)| (store.incarnations.id(incarnation), number))
+            .collect(),
+        last: ids.iter().copied().max().unwrap_or_default(),
+        read: stream.read_with(group, &ids),
+    }
+}
 
-    /// Gives entries to a consumer, each with the number of its deliveries.
-    fn give(
-        &mut self,
-        key: &[u8],
-        (group, birth): (&[u8], u64),
-        (consumer, time): (&[u8], u64),
-        entries: Vec<(Id, u64)>,
-        progress: Option<Progress>,
-    ) {
-        let consumer = Bytes::new(consumer);
-        self.change_group(key, group, birth, GroupChange::Take { consumer, time, entries, progress });
-    }
+/// Gives entries to a consumer, each with the number of its deliveries.
+fn give(
+    store: &mut Store,
+    key: &[u8],
+    (group, birth): (&[u8], u64),
+    (consumer, time): (&[u8], u64),
+    entries: Vec<(Id, u64)>,
+    progress: Option<Progress>,
+) {
+    let consumer = Bytes::new(consumer);
+    change_group(store, key, group, birth, GroupChange::Take { consumer, time, entries, progress });
 }
 
 pub(crate) fn text(name: &[u8]) -> String {
@@ -93,10 +98,10 @@ pub(crate) fn xgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
         }
         () if is(name, "destroy") => {
             exactly(2, "destroy")?;
-            let stream = store.stream(rest[0])?.ok_or(NO_STREAM)?;
+            let stream = store.part::<Stream>(rest[0])?.ok_or(NO_STREAM)?;
             let is_there = stream.group(rest[1]).is_some();
             if is_there {
-                store.change_group(rest[0], rest[1], 0, GroupChange::End);
+                change_group(store, rest[0], rest[1], 0, GroupChange::End);
             }
             out.integer(i64::from(is_there));
             Ok(())
@@ -106,7 +111,7 @@ pub(crate) fn xgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
             let group = existing(store, rest)?;
             let (birth, is_new) = (group.birth, !group.has_consumer(rest[2]));
             if is_new {
-                store.give(rest[0], (rest[1], birth), (rest[2], store.now()), Vec::new(), None);
+                give(store, rest[0], (rest[1], birth), (rest[2], store.now()), Vec::new(), None);
             }
             out.integer(i64::from(is_new));
             Ok(())
@@ -116,7 +121,7 @@ pub(crate) fn xgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
             let group = existing(store, rest)?;
             let pending = group.pending.count_of(rest[2]);
             if group.has_consumer(rest[2]) {
-                store.change_group(rest[0], rest[1], 0, GroupChange::Leave(Bytes::new(rest[2])));
+                change_group(store, rest[0], rest[1], 0, GroupChange::Leave(Bytes::new(rest[2])));
             }
             integer_of(pending, out);
             Ok(())
@@ -128,7 +133,7 @@ pub(crate) fn xgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 
 /// Returns the group that a subcommand needs.
 fn existing<'a>(store: &'a Store, arguments: Arguments<'_>) -> Result<&'a Group> {
-    let stream = store.stream(arguments[0])?.ok_or(NO_STREAM)?;
+    let stream = store.part::<Stream>(arguments[0])?.ok_or(NO_STREAM)?;
     stream.group(arguments[1]).ok_or_else(|| no_such_group(arguments[0], arguments[1]))
 }
 
@@ -163,8 +168,8 @@ fn options(mut args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool,
 fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, name) = (arguments[0], arguments[1]);
     let (makes_stream, read) = options(&arguments[3..], b"CREATE", true)?;
-    store.check_streams()?;
-    let stream = store.stream(key)?;
+    store.require(STREAMS, "streams")?;
+    let stream = store.part::<Stream>(key)?;
     if stream.is_none() && !makes_stream {
         return Err(NO_STREAM);
     }
@@ -174,9 +179,9 @@ fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> 
     }
     if stream.is_none() {
         store.refresh(key);
-        store.set_last_id(key, Id::MIN, None, None);
+        set_last_id(store, key, Id::MIN, None, None);
     }
-    begin(store, key, (name, store.new_birth()), place, (0, read));
+    begin(store, key, (name, new_birth(store)), place, (0, read));
     out.status("OK");
     Ok(())
 }
@@ -189,7 +194,7 @@ fn set_place(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) 
     let place = match arguments[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),
-        text => place(store.stream(arguments[0])?, text)?,
+        text => place(store.part::<Stream>(arguments[0])?, text)?,
     };
     begin(store, arguments[0], (arguments[1], birth), place, (turn, read));
     out.status("OK");
@@ -214,7 +219,7 @@ fn begin(
     place: Option<Id>,
     (turn, read): (u64, Option<u64>),
 ) {
-    let stream = store.stream(key).ok().flatten();
+    let stream = store.part::<Stream>(key).ok().flatten();
     let last = place.or_else(|| stream.map(Stream::last_id)).unwrap_or_default();
     // Everything comes after an id before the first one.
     let first = stream.and_then(Stream::first_id);
@@ -229,7 +234,7 @@ fn begin(
         .collect();
     let progress = Progress { turn, numbers, last, read };
     let first = place.filter(|id| stream.is_some_and(|stream| *id > stream.last_id())).unwrap_or_default();
-    store.change_group(key, name, birth, GroupChange::Begin { is_new, first, progress });
+    change_group(store, key, name, birth, GroupChange::Begin { is_new, first, progress });
 }
 
 /// The entries of a stream for a consumer.
@@ -248,7 +253,7 @@ pub(crate) fn xreadgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut 
     let max = if reading.count == 0 { usize::MAX } else { reading.count };
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
-        let (stream, group) = store.group(key, name, " in XREADGROUP with GROUP option")?;
+        let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
         if *after == b">" {
             if stream.undelivered(group).next().is_some() {
                 found.push((*key, Found::New));
@@ -287,7 +292,7 @@ fn hand_out(
     keeps: bool,
     out: &mut dyn Output,
 ) -> Result {
-    let (stream, group) = store.group(key, name, "")?;
+    let (stream, group) = find_group(store, key, name, "")?;
     let (entries, progress) = match found {
         Found::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
@@ -295,7 +300,7 @@ fn hand_out(
             for (id, _) in &new {
                 write_at(stream, *id, out);
             }
-            let progress = store.progress(stream, group, &new);
+            let progress = progress_with(store, stream, group, &new);
             let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
         }
@@ -312,7 +317,7 @@ fn hand_out(
     };
     if progress.is_some() || !entries.is_empty() || !group.has_consumer(consumer) {
         let birth = group.birth;
-        store.give(key, (name, birth), (consumer, store.now()), entries, progress);
+        give(store, key, (name, birth), (consumer, store.now()), entries, progress);
     }
     Ok(())
 }
@@ -329,7 +334,7 @@ fn write_at(stream: &Stream, id: Id, out: &mut dyn Output) {
 
 /// `XACK key group id [id ...]`.
 pub(crate) fn xack(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let group = store.stream(arguments[0])?.and_then(|stream| stream.group(arguments[1]));
+    let group = store.part::<Stream>(arguments[0])?.and_then(|stream| stream.group(arguments[1]));
     let Some(group) = group else {
         out.integer(0);
         return Ok(());
@@ -340,7 +345,7 @@ pub(crate) fn xack(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     ids.retain(|id| group.pending.at(*id).is_some());
     integer_of(ids.len(), out);
     if !ids.is_empty() {
-        store.change_group(arguments[0], arguments[1], 0, GroupChange::Acknowledge(ids));
+        change_group(store, arguments[0], arguments[1], 0, GroupChange::Acknowledge(ids));
     }
     Ok(())
 }
@@ -349,7 +354,7 @@ pub(crate) fn xack(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 pub(crate) fn xpending(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, name, mut range) = (arguments[0], arguments[1], &arguments[2..]);
     if range.is_empty() {
-        let (_, group) = store.group(key, name, "")?;
+        let (_, group) = find_group(store, key, name, "")?;
         summarize(group, out);
         return Ok(());
     }
@@ -366,7 +371,7 @@ pub(crate) fn xpending(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
     };
     let count = usize::try_from(integer(count)?).unwrap_or(0);
     let (first, last) = (end(first, false)?, end(last, true)?);
-    let (_, group) = store.group(key, name, "")?;
+    let (_, group) = find_group(store, key, name, "")?;
     let now = store.now();
     let pending: Box<dyn Iterator<Item = Pending<'_>>> = match consumer {
         Some(consumer) => Box::new(group.pending.of(consumer, first)),

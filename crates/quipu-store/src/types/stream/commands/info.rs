@@ -32,7 +32,7 @@ pub(crate) fn xinfo(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     if !is_valid {
         return Err(Failure::wrong_number(command));
     }
-    let stream = store.stream(rest[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(rest[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     match command {
         "xinfo|groups" => groups(stream, out),
         "xinfo|consumers" => {

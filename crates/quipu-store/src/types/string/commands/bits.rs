@@ -10,6 +10,7 @@ use crate::store::Store;
 use crate::types::Kind;
 use crate::types::string::bits::has;
 use crate::types::string::value::LONGEST;
+use crate::types::string::writes::{set_bit, set_string, string_text, write_part};
 
 /// Number of bytes that `BITPOS` reads at a time.
 const SEARCHED: usize = 4096;
@@ -40,11 +41,9 @@ pub(crate) fn setbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
         Ok(1) => true,
         _ => return Err(Failure::new("ERR bit is not an integer or out of range")),
     };
-    if store.format() < BITS {
-        return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which has no bitmaps"));
-    }
+    store.require(BITS, "bitmaps")?;
     let (old, length) = bit_of(store, arguments[0], at)?;
-    store.set_bit(arguments[0], at, is_one, (old, length));
+    set_bit(store, arguments[0], at, is_one, (old, length));
     out.integer(old.into());
     Ok(())
 }
@@ -71,7 +70,7 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<
 }
 
 pub(crate) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(string) = store.text(arguments[0])? else {
+    let Some(string) = string_text(store, arguments[0])? else {
         out.integer(0);
         return Ok(());
     };
@@ -103,7 +102,7 @@ pub(crate) fn bitpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
         1 => true,
         _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(string) = store.text(arguments[0])? else {
+    let Some(string) = string_text(store, arguments[0])? else {
         out.integer(if is_one { -1 } else { 0 });
         return Ok(());
     };
@@ -151,7 +150,7 @@ pub(crate) fn bitop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     let [operation, target, keys @ ..] = arguments else { return Err(Failure::SYNTAX) };
     let result = joined(store, operation, keys)?;
     if !result.is_empty() {
-        store.set(target, &result);
+        set_string(store, target, &result);
     } else if store.get(target).is_some() {
         store.clear(target);
     }
@@ -305,7 +304,7 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
 
 pub(crate) fn bitfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let fields = fields(&arguments[1..])?;
-    store.text(arguments[0])?;
+    string_text(store, arguments[0])?;
     let mut replies = vec![None; fields.len()];
     let mut order: Vec<_> = fields.iter().enumerate().collect();
     ordered::sort_by_key(&mut order, |(_, field)| field.bits.start);
@@ -338,7 +337,7 @@ fn run_fields(
     let from = fields().map(|field| field.bits.start / 8).min().unwrap_or(0);
     let read = fields().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
     let (mut part, length) = {
-        let string = store.text(key)?.unwrap_or_default();
+        let string = string_text(store, key)?.unwrap_or_default();
         (string.get(from..read).into_owned(), string.len())
     };
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
@@ -351,7 +350,7 @@ fn run_fields(
     // The string grows even if a number did not fit.
     if let Some(end) = last.max(written.filter(|end| *end > length)) {
         let first = (0..part.len()).find(differs).map_or(end - 1, |at| from + at);
-        store.write_part(key, first, &part[first - from..end - from]);
+        write_part(store, key, first, &part[first - from..end - from]);
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 mod area;
 
-use super::zadd;
+use super::{keep_scores, zadd};
 use crate::protocol::{Arguments, Failure, Output, Result, float, integer, is};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
@@ -51,7 +51,7 @@ fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Place> {
 }
 
 pub(crate) fn geopos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     out.array(arguments.len() - 1);
     for member in &arguments[1..] {
         match place_of(set, member) {
@@ -63,7 +63,7 @@ pub(crate) fn geopos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 pub(crate) fn geohash(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     out.array(arguments.len() - 1);
     for member in &arguments[1..] {
         match place_of(set, member) {
@@ -94,7 +94,7 @@ pub(crate) fn geodist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
         [arg] => unit(arg)?,
         _ => return Err(Failure::SYNTAX),
     };
-    let set = store.scores(arguments[0])?;
+    let set = store.part::<SortedSet>(arguments[0])?;
     match (place_of(set, arguments[1]), place_of(set, arguments[2])) {
         (Some(one), Some(other)) => write_distance(one.distance(other) / unit, out),
         _ => out.null(),
@@ -152,7 +152,7 @@ impl<'a, 'b> Search<'a, 'b> {
             Form::SearchStore => (Some(arguments[0]), &arguments[1..]),
             _ => (None, arguments),
         };
-        let mut search = Self { set: store.scores(arguments[0])?, target, ..Self::default() };
+        let mut search = Self { set: store.part::<SortedSet>(arguments[0])?, target, ..Self::default() };
         let is_search = matches!(form, Form::Search | Form::SearchStore);
         let mut args = match form {
             Form::Radius => {
@@ -345,7 +345,7 @@ pub(crate) fn search(
         (one.member.to_vec(), if search.stores_distance { one.distance / search.unit } else { one.score })
     });
     let members: Vec<_> = found.collect();
-    store.keep_scores(target, &members, out)
+    keep_scores(store, target, &members, out)
 }
 
 /// Replies with the members in an area.

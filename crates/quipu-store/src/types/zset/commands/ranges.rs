@@ -2,9 +2,11 @@
 
 use std::ops::{Bound, Range};
 
+use super::keep_scores;
 use crate::protocol::{Arguments, Failure, Output, Result, float, integer, integer_of, is};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
+use crate::types::zset::writes::remove_scores;
 
 /// The order by which a range is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,22 +199,22 @@ pub(crate) fn range(
     out: &mut dyn Output,
 ) -> Result {
     let query = Query::parse(&arguments[1..], form, false)?;
-    let members = store.scores(arguments[0])?.map_or_else(Vec::new, |set| query.members(set));
+    let members = store.part::<SortedSet>(arguments[0])?.map_or_else(Vec::new, |set| query.members(set));
     write_members(members.into_iter(), query.with_scores, out);
     Ok(())
 }
 
 pub(crate) fn zrangestore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&arguments[2..], None, true)?;
-    let members = store.scores(arguments[1])?.map_or_else(Vec::new, |set| query.members(set));
+    let members = store.part::<SortedSet>(arguments[1])?.map_or_else(Vec::new, |set| query.members(set));
     let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    store.keep_scores(arguments[0], &members, out)
+    keep_scores(store, arguments[0], &members, out)
 }
 
 /// Replies with the number of members in a range.
 pub(crate) fn count_range(store: &Store, arguments: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, arguments[1], arguments[2])?;
-    integer_of(store.scores(arguments[0])?.map_or(0, |set| ends.ranks(set, false).len()), out);
+    integer_of(store.part::<SortedSet>(arguments[0])?.map_or(0, |set| ends.ranks(set, false).len()), out);
     Ok(())
 }
 
@@ -224,11 +226,11 @@ pub(crate) fn remove_range(
     out: &mut dyn Output,
 ) -> Result {
     let ends = Ends::parse(by, arguments[1], arguments[2])?;
-    let members: Vec<Vec<u8>> = store.scores(arguments[0])?.map_or_else(Vec::new, |set| {
+    let members: Vec<Vec<u8>> = store.part::<SortedSet>(arguments[0])?.map_or_else(Vec::new, |set| {
         set.range(ends.ranks(set, false)).map(|(member, _)| member.to_vec()).collect()
     });
     if !members.is_empty() {
-        store.remove_scores(arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        remove_scores(store, arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     integer_of(members.len(), out);
     Ok(())

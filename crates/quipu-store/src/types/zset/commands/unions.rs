@@ -5,6 +5,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::keep_scores;
 use super::ranges::write_members;
 use crate::ordered;
 use crate::protocol::{Arguments, Failure, Output, Result, float, integer, integer_of, is};
@@ -216,7 +217,7 @@ pub(crate) fn keep(
 ) -> Result {
     let (members, _) = combine(store, command, &arguments[1..], operation, (true, false))?;
     let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    store.keep_scores(arguments[0], &members, out)
+    keep_scores(store, arguments[0], &members, out)
 }
 
 pub(crate) fn zintercard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {

@@ -1,14 +1,13 @@
-//! The keys that clients have read and keep a snapshot of, for `CLIENT TRACKING`.
+//! The keys that clients have read and keep a copy of, for `CLIENT TRACKING`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::database::RESERVED;
-use crate::store::Store;
 
 /// The keys whose next change is reported, with the clients that have read them.
 #[derive(Default)]
-pub(crate) struct Readers {
+pub struct Tracking {
     /// True if there is something to report changes to.
     is_on: bool,
     /// True if changes of all keys are reported.
@@ -37,10 +36,55 @@ pub struct Stale {
     pub keys: Vec<(Arc<[u8]>, Vec<u64>)>,
 }
 
-impl Readers {
-    /// Notes a change of a key.
+impl Tracking {
+    /// Begins to report the next changes of keys that clients [read](Self::note_reader), or of all keys.
+    pub const fn report_changes(&mut self, of_all: bool) {
+        self.is_on = true;
+        self.wants_all = of_all;
+    }
+
+    /// Ends all reports and forgets the clients.
+    pub fn end_reports(&mut self) {
+        *self = Tracking::default();
+    }
+
+    /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more
+    /// than `max` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
+    pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
+        if let Some((_, clients)) = self.by_key.get_mut(key) {
+            if let Err(at) = clients.binary_search(&client) {
+                clients.insert(at, client);
+                self.bytes += size(key, 1) - size(key, 0);
+            }
+        } else {
+            self.last += 1;
+            self.bytes += size(key, 1);
+            let key: Arc<[u8]> = key.into();
+            self.by_age.insert(self.last, Arc::clone(&key));
+            self.by_key.insert(key, (self.last, vec![client]));
+        }
+        while (self.by_key.len() > max || self.bytes > max_bytes)
+            && let Some((_, oldest)) = self.by_age.pop_first()
+        {
+            self.report(&oldest);
+        }
+    }
+
+    /// Returns the number of keys that clients have read.
+    pub fn read_keys(&self) -> usize {
+        self.by_key.len()
+    }
+
+    /// Takes the changes since the last call, if there are any.
     #[inline]
-    pub(crate) fn note(&mut self, key: &[u8]) {
+    pub fn take_stale(&mut self) -> Option<Stale> {
+        let stale = &mut self.stale;
+        (stale.all || !stale.keys.is_empty()).then(|| std::mem::take(stale))
+    }
+
+    /// Notes that a key has changed or expired.
+    #[inline]
+    pub fn note(&mut self, key: &[u8]) {
         if self.is_on {
             self.report(key);
         }
@@ -57,7 +101,7 @@ impl Readers {
     }
 
     /// Notes that all keys may have changed.
-    pub(crate) fn note_all(&mut self) {
+    pub fn note_all(&mut self) {
         if self.is_on {
             self.by_key.clear();
             self.by_age.clear();
@@ -66,66 +110,8 @@ impl Readers {
         }
     }
 
-    pub(crate) const fn is_on(&self) -> bool {
+    pub(super) const fn is_on(&self) -> bool {
         self.is_on
-    }
-}
-
-impl Store {
-    /// Begins to report the next changes of keys that clients [read](Store::note_reader), or of all keys.
-    pub const fn report_changes(&mut self, of_all: bool) {
-        self.watched.readers.is_on = true;
-        self.watched.readers.wants_all = of_all;
-    }
-
-    /// Ends all reports and forgets the clients.
-    pub fn end_reports(&mut self) {
-        self.watched.readers = Readers::default();
-    }
-
-    /// Notes that a client has read the key with a stored name. The next change of the key is reported. If there are more
-    /// than `max` keys, or they take more than `max_bytes`, the one that was read first counts as changed.
-    pub fn note_reader(&mut self, key: &[u8], client: u64, max: usize, max_bytes: u64) {
-        let readers = &mut self.watched.readers;
-        if let Some((_, clients)) = readers.by_key.get_mut(key) {
-            if let Err(at) = clients.binary_search(&client) {
-                clients.insert(at, client);
-                readers.bytes += size(key, 1) - size(key, 0);
-            }
-        } else {
-            readers.last += 1;
-            readers.bytes += size(key, 1);
-            let key: Arc<[u8]> = key.into();
-            readers.by_age.insert(readers.last, Arc::clone(&key));
-            readers.by_key.insert(key, (readers.last, vec![client]));
-        }
-        while (readers.by_key.len() > max || readers.bytes > max_bytes)
-            && let Some((_, oldest)) = readers.by_age.pop_first()
-        {
-            readers.report(&oldest);
-        }
-    }
-
-    /// Reports a key that has expired as changed.
-    pub fn note_expired(&mut self, key: &[u8]) {
-        self.watched.readers.note(key);
-    }
-
-    /// Reports all keys as changed.
-    pub fn note_all_changed(&mut self) {
-        self.watched.readers.note_all();
-    }
-
-    /// Returns the number of keys that clients have read.
-    pub fn read_keys(&self) -> usize {
-        self.watched.readers.by_key.len()
-    }
-
-    /// Takes the changes since the last call, if there are any.
-    #[inline]
-    pub fn take_stale(&mut self) -> Option<Stale> {
-        let stale = &mut self.watched.readers.stale;
-        (stale.all || !stale.keys.is_empty()).then(|| std::mem::take(stale))
     }
 }
 
@@ -133,16 +119,16 @@ impl Store {
 mod tests {
     use quipu_crdt::{NodeName, ReplicaId};
 
-    use crate::{FORMAT, Receipt, Replies, Store};
+    use crate::{Database, FORMAT, Receipt, Replies, Store, execute};
 
     fn call(store: &mut Store, line: &str) {
         let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        store.execute(&args, &mut Replies::default());
+        execute(store, Database::STORED, &args, &mut Replies::default());
     }
 
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.
     fn stale(store: &mut Store) -> String {
-        let stale = store.take_stale().unwrap_or_default();
+        let stale = store.tracking.take_stale().unwrap_or_default();
         let keys = stale.keys.iter().map(|(key, clients)| format!("{}{clients:?}", key.escape_ascii()));
         let all = stale.all.then(|| "*".to_owned());
         all.into_iter().chain(keys).collect::<Vec<_>>().join(" ")
@@ -154,10 +140,10 @@ mod tests {
         let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
         paris.write_format(FORMAT);
         tokyo.write_format(FORMAT);
-        tokyo.report_changes(false);
+        tokyo.tracking.report_changes(false);
         let read = |store: &mut Store| {
             for (key, client) in [("a", 2), ("a", 1), ("n", 1), ("a", 2), ("s", 1)] {
-                store.note_reader(key.as_bytes(), client, 3, u64::MAX);
+                store.tracking.note_reader(key.as_bytes(), client, 3, u64::MAX);
             }
         };
         read(&mut tokyo);
@@ -182,7 +168,7 @@ mod tests {
             assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
         }
         assert_eq!(stale(&mut tokyo), "s[1] n[1]");
-        tokyo.end_reports();
+        tokyo.tracking.end_reports();
         call(&mut tokyo, "SET a 1");
         assert_eq!(stale(&mut tokyo), "");
     }
@@ -190,11 +176,11 @@ mod tests {
     #[test]
     fn the_oldest_of_too_many_keys_counts_as_changed() {
         let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
-        store.report_changes(true);
+        store.tracking.report_changes(true);
         for key in ["b", "a", "b", "c", "d"] {
-            store.note_reader(key.as_bytes(), 1, 2, u64::MAX);
+            store.tracking.note_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
-        assert_eq!((stale(&mut store), store.read_keys()), ("b[1] a[1]".to_owned(), 2));
+        assert_eq!((stale(&mut store), store.tracking.read_keys()), ("b[1] a[1]".to_owned(), 2));
         call(&mut store, "SET x 1");
         assert_eq!(stale(&mut store), "x[]");
     }

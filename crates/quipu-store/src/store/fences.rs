@@ -11,14 +11,10 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use super::EPOCHS;
-use crate::causal::Dot;
-use crate::keyspace::Content;
-use crate::store::Store;
-use crate::types::Change;
+use crate::causal::Incarnations;
 
-/// The first format with series.
-pub(crate) const SERIES: u8 = 6;
+/// Maximum number of moves that the order of claims can tell apart.
+pub(super) const EPOCHS: u64 = (1 << 13) - 1;
 
 /// The bits of a token below the epoch. The reply is a signed integer.
 const POSITION_BITS: u32 = 50;
@@ -39,7 +35,7 @@ const MAX_SKEW: u64 = 10_000;
 /// The number of tokens that are skipped if the end of a known series may be missing. The time covers larger losses.
 const SKIPPED: u64 = 1 << 16;
 
-/// The same if a wrong clock has put the tokens far ahead of the time.
+/// The number of tokens that are skipped if a wrong clock has put them far ahead of the time.
 const SKIPPED_WITHOUT_CLOCK: u64 = 1 << 24;
 
 /// The number of unknown series that are then skipped after a move by force or a restore.
@@ -47,11 +43,11 @@ const UNKNOWN_SERIES: u64 = 16;
 
 /// The series of all homes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Fences {
+pub(super) struct Fences {
     /// The series of each incarnation, in order: the number of the first change, and its token.
     series: BTreeMap<ReplicaId, Vec<(u64, u64)>>,
     /// The highest epoch that was written in format 5.
-    pub(crate) old_epoch: u64,
+    old_epoch: u64,
     #[serde(skip)]
     doubt: Doubt,
     /// True from a restore until the next series.
@@ -61,7 +57,7 @@ pub(crate) struct Fences {
 
 /// The reason for which the next token of this store could be too low.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Doubt {
+pub(super) enum Doubt {
     None,
     /// A home has moved, and all its tokens are known.
     Moved,
@@ -73,23 +69,23 @@ pub(crate) enum Doubt {
 }
 
 impl Fences {
-    pub(crate) fn doubt(&mut self, doubt: Doubt) {
+    pub(super) fn doubt(&mut self, doubt: Doubt) {
         self.doubt = self.doubt.max(doubt);
     }
 
     /// Notes a series of an earlier incarnation of this site. It was above the series that this site could not know of.
-    pub(crate) fn inherit(&mut self) {
+    pub(super) fn inherit(&mut self) {
         self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
     }
 
-    pub(crate) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
+    pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
         let series = self.series.entry(incarnation).or_default();
         if series.last().is_none_or(|(last, _)| *last < from) {
             series.push((from, token));
         }
     }
 
-    pub(crate) fn merge(&mut self, other: Self) {
+    pub(super) fn merge(&mut self, other: Self) {
         self.old_epoch = self.old_epoch.max(other.old_epoch);
         for (incarnation, series) in other.series {
             for (from, token) in series {
@@ -99,57 +95,46 @@ impl Fences {
     }
 
     /// Returns the token of a change, if it is in a series.
-    fn token(&self, incarnation: ReplicaId, number: u64) -> Option<u64> {
+    pub(super) fn token(&self, incarnation: ReplicaId, number: u64) -> Option<u64> {
         let series = self.series.get(&incarnation)?;
         let (from, token) = series[..series.partition_point(|(from, _)| *from <= number)].last()?;
         Some(token.saturating_add(number - from))
     }
-}
 
-impl Store {
-    /// Notes that the data directory may lack tokens that were given out, because it comes from a backup or a repair.
-    pub fn note_restored(&mut self) {
-        self.decisions.fences.is_restored = true;
-        self.decisions.fences.doubt(Doubt::LostSeries);
+    /// Notes an epoch that was written in format 5.
+    pub(super) fn note_old_epoch(&mut self, epoch: u64) {
+        self.old_epoch = self.old_epoch.max(epoch);
     }
 
-    /// Returns the token of the string under a key, if a home has decided it. Later decisions have higher tokens.
-    pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
-        let (epoch, dot) = self.claim_of(key)?;
-        let token = self.decisions.fences.token(self.incarnations.id(dot.incarnation()), dot.number());
-        Some(token.unwrap_or_else(|| {
-            let position = self.incarnations.position(dot, self.me);
-            epoch.min(EPOCHS) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1)
-        }))
+    /// Notes that tokens which were given out may be unknown.
+    pub(super) fn note_restored(&mut self) {
+        self.is_restored = true;
+        self.doubt(Doubt::LostSeries);
     }
 
-    /// Returns true if the home has decided the string under a key: it may be a lock.
-    pub(crate) fn is_claim(&self, key: &[u8]) -> bool {
-        self.claim_of(key).is_some()
-    }
-
-    fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key).and_then(Content::object)?.scalar.claim(&self.incarnations)
-    }
-
-    /// Begins a series, unless the present one is certainly above all others.
-    pub(crate) fn prepare_fence(&mut self) {
-        if self.decisions.fences.doubt == Doubt::None || self.format < SERIES {
-            return;
+    /// Returns the first token of a new series of `me`, unless the present one is certainly above all others.
+    pub(super) fn next_series(
+        &mut self,
+        incarnations: &Incarnations,
+        me: ReplicaId,
+        now: u64,
+    ) -> Option<u64> {
+        if self.doubt == Doubt::None {
+            return None;
         }
-        let doubt = std::mem::replace(&mut self.decisions.fences.doubt, Doubt::None);
-        self.decisions.fences.is_restored = false;
-        let (fences, me) = (&self.decisions.fences, self.id());
+        let doubt = std::mem::replace(&mut self.doubt, Doubt::None);
+        self.is_restored = false;
+
         let latest = |incarnation: &ReplicaId| {
-            fences.token(*incarnation, self.incarnations.known(self.incarnations.find(*incarnation)?))
+            self.token(*incarnation, incarnations.known(incarnations.find(*incarnation)?))
         };
-        let highest = fences.series.keys().filter_map(latest).max().unwrap_or(0);
-        let epoch = fences.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
+        let highest = self.series.keys().filter_map(latest).max().unwrap_or(0);
+        let epoch = self.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
         if doubt == Doubt::Moved && latest(&me) == Some(highest) && highest > epoch {
-            return;
+            return None;
         }
         let at = |millis: u64| {
-            let time = self.now.saturating_add(millis).saturating_sub(ORIGIN).saturating_mul(1000);
+            let time = now.saturating_add(millis).saturating_sub(ORIGIN).saturating_mul(1000);
             epoch + time.clamp(MIN_TIME, MAX_TIME)
         };
         let skipped = match doubt {
@@ -158,8 +143,11 @@ impl Store {
             Doubt::LostTail => SKIPPED_WITHOUT_CLOCK,
             Doubt::LostSeries => UNKNOWN_SERIES * SKIPPED_WITHOUT_CLOCK,
         };
-        let token =
-            highest.saturating_add(skipped).max(at(if doubt == Doubt::LostSeries { MAX_SKEW } else { 0 }));
-        self.decide(&Change::Series { incarnation: me, from: self.incarnations.known(self.me) + 1, token });
+        Some(highest.saturating_add(skipped).max(at(if doubt == Doubt::LostSeries { MAX_SKEW } else { 0 })))
     }
+}
+
+/// Returns a token of format 5, from the home's epoch and the position of the change among those of its site.
+pub(super) fn old_token(epoch: u64, position: u64) -> u64 {
+    epoch.min(EPOCHS) << POSITION_BITS | position.min((1 << POSITION_BITS) - 1)
 }

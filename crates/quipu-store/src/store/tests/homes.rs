@@ -1,14 +1,8 @@
 use quipu_crdt::NodeName;
 
 use super::*;
-use crate::{FORMAT, Frame, Replies, Reply};
-
-fn call(store: &mut Store, line: &str) -> Reply {
-    let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-    let mut replies = Replies::default();
-    store.execute(&args, &mut replies);
-    replies.take().remove(0)
-}
+use crate::testing::say;
+use crate::{FORMAT, Frame, Reply};
 
 /// Creates the next incarnation of a site, which knows these frames.
 fn incarnation(site: &str, number: u64, frames: &[Frame]) -> Store {
@@ -22,32 +16,18 @@ fn incarnation(site: &str, number: u64, frames: &[Frame]) -> Store {
 
 /// Gives the lock to its next holder, and returns the number of this holder.
 fn next(store: &mut Store) -> i64 {
-    call(store, "DEL lock");
-    assert_eq!(call(store, "SET lock me NX PX 30000"), Reply::Status("OK".into()));
-    let Reply::Integer(number) = call(store, "QUIPU.FENCE lock") else { panic!("the lock has a number") };
-    assert_eq!(call(store, "QUIPU.FENCE lock"), Reply::Integer(number));
+    say(store, "DEL lock");
+    assert_eq!(say(store, "SET lock me NX PX 30000"), Reply::Status("OK".into()));
+    let Reply::Integer(number) = say(store, "QUIPU.FENCE lock") else { panic!("the lock has a number") };
+    assert_eq!(say(store, "QUIPU.FENCE lock"), Reply::Integer(number));
     number
-}
-
-#[test]
-fn results_take_little_memory_while_a_client_waits() {
-    let mut results = Results::default();
-    for number in [3, 5, 4, 9, 2].into_iter().chain(10..1000) {
-        results.add(number, 1);
-    }
-    assert_eq!(results.answered.len(), 2);
-    let has = |results: &Results| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
-    assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
-    results.add(6, 8);
-    assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
-    assert_eq!(results.answered.len(), 1);
 }
 
 #[test]
 fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     let mut paris = incarnation("paris", 1, &[]);
-    call(&mut paris, "SET lock me NX");
-    assert!(matches!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
+    say(&mut paris, "SET lock me NX");
+    assert!(matches!(say(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
     paris.set_home(b"", "paris", true);
     let mut numbers = vec![next(&mut paris), next(&mut paris)];
     let mut frames: Vec<_> = paris.take_frames().collect();
@@ -63,10 +43,10 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     // The number of a holder is the same at the next home.
     let mut paris = incarnation("paris", 4, &frames);
     paris.set_home(b"", "paris", true);
-    assert_eq!(call(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
+    assert_eq!(say(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
     numbers.push(next(&mut paris));
     assert!(numbers.is_sorted_by(|one, later| one < later), "{numbers:?}");
-    assert_eq!(call(&mut paris, "QUIPU.FENCE other"), Reply::Null);
+    assert_eq!(say(&mut paris, "QUIPU.FENCE other"), Reply::Null);
 }
 
 /// A time in 2027, in milliseconds.
@@ -88,7 +68,7 @@ fn from_snapshot(store: &mut Store) -> Store {
     store.take_frames().for_each(drop);
     let me = ReplicaId::new(store.id().node, store.id().incarnation + 100);
     let mut next = Store::restore(me, 7, &store.snapshot_head()).unwrap();
-    next.add_chunk(&store.snapshot_chunk(crate::Cursor::default(), usize::MAX).0).unwrap();
+    next.add_chunk(&store.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
     next
 }
 
@@ -139,7 +119,7 @@ fn tokens_grow_after_a_restore_and_are_exact_as_floats() {
     };
     let highest = (0..10).map(moved).max().unwrap();
     let mut restored = incarnation_at("paris", 2, &backup, 1);
-    restored.note_restored();
+    restored.homes.note_restored();
     assert!((highest + 1..1 << 53).contains(&next(&mut restored)));
 }
 
@@ -152,12 +132,12 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
     paris.set_time(1000 * NOW);
     let mut tokens: Vec<i64> = (0..30).map(|_| next(&mut paris)).collect();
     paris.set_time(NOW);
-    call(&mut paris, "FLUSHALL");
+    say(&mut paris, "FLUSHALL");
     paris.set_home(b"", "tokyo", false);
     send(&mut paris, &mut tokyo);
     tokens.push(next(&mut tokyo));
     let mut tokyo = from_snapshot(&mut tokyo);
-    assert_eq!(call(&mut tokyo, "QUIPU.FENCE lock"), Reply::Integer(tokens[30]));
+    assert_eq!(say(&mut tokyo, "QUIPU.FENCE lock"), Reply::Integer(tokens[30]));
     tokens.push(next(&mut tokyo));
     assert!(tokens.is_sorted_by(|one, later| one < later), "{tokens:?}");
 }
@@ -178,7 +158,7 @@ fn tokens_after_an_upgrade_exceed_those_of_format_5() {
         for mut store in [from_frames, from_snapshot(&mut paris)] {
             store.write_format(FORMAT);
             let mut store = from_snapshot(&mut store);
-            assert_eq!(call(&mut store, "QUIPU.FENCE lock"), Reply::Integer(old));
+            assert_eq!(say(&mut store, "QUIPU.FENCE lock"), Reply::Integer(old));
             assert!(next(&mut store) > old, "{moves}");
         }
     }
@@ -192,11 +172,11 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     oslo.set_home(b"ids:", "oslo", true);
     tokyo.set_home(b"ids:", "tokyo", true);
     let is_refused = |reply, text: &str| matches!(reply, Reply::Error(error) if error.contains(text));
-    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME ids: REMOVE"), "not linked"));
-    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME id REMOVE"), "no home of its own"));
-    assert!(is_refused(call(&mut tokyo, "QUIPU.HOME * REMOVE"), "cannot be removed"));
-    tokyo.note_linked("paris", true);
-    assert_eq!(call(&mut tokyo, "QUIPU.HOME ids: REMOVE"), Reply::Status("OK".into()));
+    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), "not linked"));
+    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME id REMOVE"), "no home of its own"));
+    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME * REMOVE"), "cannot be removed"));
+    tokyo.peers.note_linked("paris", true);
+    assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), Reply::Status("OK".into()));
     send(&mut tokyo, &mut paris);
     // The new home follows the clock of the old one.
     assert_eq!(paris.handed_over(), Some((Vec::new(), NOW)));
@@ -205,7 +185,7 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     // An older move arrives late.
     let mut paris = from_snapshot(&mut paris);
     send(&mut oslo, &mut paris);
-    assert!(!paris.has_prefixes() && !paris.has_other_homes());
+    assert!(!paris.homes.has_prefixes() && !paris.homes.has_others());
     paris.set_home(b"ids:", "", false);
-    assert!(paris.has_prefixes());
+    assert!(paris.homes.has_prefixes());
 }

@@ -20,7 +20,7 @@ const ENTRY: usize = 128;
 const FULL: &str = "OOM the script cache is full (64 MB): pass values as arguments, and call SCRIPT FLUSH";
 
 #[derive(Default)]
-pub(super) struct Cache {
+pub(crate) struct Cache {
     /// The texts, and whether `SCRIPT LOAD` has brought them.
     texts: BTreeMap<Hash, (Box<[u8]>, bool)>,
     /// The others, oldest first.
@@ -31,7 +31,7 @@ pub(super) struct Cache {
 
 impl Cache {
     /// Adds a script for `SCRIPT LOAD`.
-    pub(super) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), Failure> {
+    pub(crate) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), Failure> {
         if self.texts.get(&hash).is_some_and(|(_, is_loaded)| *is_loaded) {
             return Ok(());
         }
@@ -48,7 +48,7 @@ impl Cache {
     }
 
     /// Adds a script for `EVAL`, and evicts the oldest such ones.
-    pub(super) fn add(&mut self, hash: Hash, text: &[u8]) {
+    pub(crate) fn add(&mut self, hash: Hash, text: &[u8]) {
         if self.texts.contains_key(&hash) {
             return;
         }
@@ -63,11 +63,11 @@ impl Cache {
     }
 
     /// Returns the number of scripts, and their bytes.
-    pub(super) fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         (self.texts.len(), self.evaluated_bytes + self.loaded_bytes)
     }
 
-    pub(super) fn find(&self, hash: &[u8]) -> Option<(Hash, &[u8])> {
+    pub(crate) fn find(&self, hash: &[u8]) -> Option<(Hash, &[u8])> {
         let mut key: Hash = hash.try_into().ok()?;
         key.make_ascii_lowercase();
         self.texts.get(&key).map(|(text, _)| (key, &text[..]))

@@ -1,0 +1,186 @@
+//! Users and functions in the store of one range, which must agree with the stores of the other ranges.
+//!
+//! Each range replicates on its own, so its change numbers say nothing about another one. A change therefore also leaves a
+//! *revision* in the reserved key: the time, and the value or its absence. A server gives the latest revision to all its ranges.
+//! The time is a part of the revision's name, so that an older one never overwrites a newer one.
+//!
+//! Imports: `ordered`, `store`.
+
+use std::collections::BTreeMap;
+
+use crate::store::Store;
+
+/// The fields of the reserved key that hold revisions begin with this. The time and the name of the changed field follow.
+const REVISION: &[u8] = b"\0revision ";
+
+/// The first format whose releases write revisions.
+const FORMAT: u8 = 6;
+
+/// The maximum number of deletions that are remembered.
+const MAX_DELETIONS: usize = 1000;
+
+/// A field's value at a time. `None` if it was deleted.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Revision {
+    time: u64,
+    value: Option<Vec<u8>>,
+}
+
+/// The latest revision of each user and library in some stores.
+#[derive(Debug, Default)]
+pub struct Revisions(BTreeMap<Vec<u8>, Revision>);
+
+impl Revisions {
+    /// Adds the revisions of a store.
+    pub fn add(&mut self, store: &Store) {
+        for (field, revision) in revisions(store) {
+            if self.0.get(&field).is_none_or(|known| *known < revision) {
+                self.0.insert(field, revision);
+            }
+        }
+    }
+
+    /// Returns true if a field has a revision.
+    pub fn has(&self, field: &[u8]) -> bool {
+        self.0.contains_key(field)
+    }
+
+    /// Returns the time before which deletions are forgotten.
+    fn horizon(&self) -> u64 {
+        let mut times: Vec<u64> =
+            self.0.values().filter(|one| one.value.is_none()).map(|one| one.time).collect();
+        crate::ordered::sort(&mut times);
+        times.len().checked_sub(MAX_DELETIONS).map_or(0, |oldest| times[oldest])
+    }
+}
+
+fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
+    [REVISION, &time.to_be_bytes(), field].concat()
+}
+
+/// Sets or deletes the field of the reserved key that holds a user or a library.
+pub fn set_shared(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
+    set_reserved(store, field, value);
+    if store.is_range() && store.format() >= FORMAT {
+        let earlier = revisions(store).into_iter().filter(|(name, _)| name == field);
+        let time = earlier.map(|(_, revision)| revision.time + 1).fold(store.now(), u64::max);
+        write_revision(store, field, &Revision { time, value: value.map(<[u8]>::to_vec) });
+    }
+}
+
+/// Applies the latest revisions, and removes the older ones.
+pub fn apply_revisions(store: &mut Store, latest: &Revisions) {
+    let horizon = latest.horizon();
+    let is_kept = |revision: &Revision| revision.value.is_some() || revision.time >= horizon;
+    let mut current = Revisions::default();
+    for (field, revision) in revisions(store) {
+        match latest.0.get(&field) {
+            Some(newest) if newest.time > revision.time || !is_kept(newest) => {
+                store.remove_reserved(&revision_name(&field, revision.time));
+            }
+            _ => _ = current.0.insert(field, revision),
+        }
+    }
+    for (field, revision) in &latest.0 {
+        set_reserved(store, field, revision.value.as_deref());
+        if store.format() >= FORMAT && is_kept(revision) && current.0.get(field) != Some(revision) {
+            write_revision(store, field, revision);
+        }
+    }
+}
+
+fn set_reserved(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
+    let stored = store.reserved_field(field);
+    match value {
+        _ if store.is_range() && stored.as_deref() == value => {}
+        Some(value) => store.write_reserved(field, value),
+        None => store.remove_reserved(field),
+    }
+}
+
+fn write_revision(store: &mut Store, field: &[u8], Revision { time, value }: &Revision) {
+    let value = [&[u8::from(value.is_some())], value.as_deref().unwrap_or_default()].concat();
+    store.write_reserved(&revision_name(field, *time), &value);
+}
+
+fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
+    let parse = |(name, value): (Vec<u8>, Vec<u8>)| {
+        let (time, field) = name.strip_prefix(REVISION)?.split_first_chunk()?;
+        let value = value.strip_prefix(&[1]).map(<[u8]>::to_vec);
+        Some((field.to_vec(), Revision { time: u64::from_be_bytes(*time), value }))
+    };
+    store.reserved_fields(REVISION).into_iter().filter_map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_crdt::{NodeName, ReplicaId};
+
+    use super::*;
+
+    const USER: &[u8] = b"\0user eve";
+
+    fn range(name: &str, time: u64) -> Store {
+        let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        store.write_format(FORMAT);
+        store.set_range();
+        store.set_time(time);
+        store
+    }
+
+    fn merge(stores: &mut [&mut Store]) {
+        let mut latest = Revisions::default();
+        for store in &*stores {
+            latest.add(store);
+        }
+        for store in stores {
+            apply_revisions(store, &latest);
+        }
+    }
+
+    fn send(from: &mut Store, to: &mut Store) {
+        for frame in from.take_frames().collect::<Vec<_>>() {
+            to.receive(&frame.bytes).unwrap();
+        }
+    }
+
+    #[test]
+    fn the_latest_change_wins_in_every_range_and_then_nothing_is_written() {
+        for (earlier, later) in
+            [(Some(&b"on"[..]), None), (None, Some(&b"on"[..])), (Some(b"on"), Some(b"off"))]
+        {
+            let (mut one, mut other) = (range("ann", 1000), range("bob", 2000));
+            set_shared(&mut one, USER, earlier);
+            set_shared(&mut other, USER, later);
+            merge(&mut [&mut one, &mut other]);
+            let versions = [one.version(), other.version()];
+            merge(&mut [&mut one, &mut other]);
+            for (store, version) in [one, other].iter().zip(versions) {
+                assert_eq!(store.reserved_fields(USER).first().map(|(_, value)| &value[..]), later);
+                assert_eq!((revisions(store).len(), store.version()), (1, version));
+            }
+        }
+    }
+
+    #[test]
+    fn a_deletion_survives_a_concurrent_snapshot_of_an_older_revision() {
+        let (mut at_ann, mut at_bob, mut other) =
+            (range("ann", 2000), range("bob", 3000), range("bob", 1000));
+        set_shared(&mut other, USER, Some(b"on"));
+        set_shared(&mut at_ann, USER, None);
+        merge(&mut [&mut at_bob, &mut other]);
+        send(&mut at_bob, &mut at_ann);
+        merge(&mut [&mut at_ann]);
+        assert!(at_ann.reserved_fields(USER).is_empty());
+    }
+
+    #[test]
+    fn the_oldest_deletions_are_forgotten() {
+        let mut store = range("ann", 1);
+        for time in 0..=MAX_DELETIONS as u64 {
+            write_revision(&mut store, &time.to_be_bytes(), &Revision { time, value: None });
+        }
+        merge(&mut [&mut store]);
+        assert_eq!(revisions(&store).iter().map(|(_, revision)| revision.time).min(), Some(1));
+    }
+}

@@ -1,0 +1,108 @@
+//! The results of requests to homes.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::ReplicaId;
+use serde::{Deserialize, Serialize};
+
+use crate::types::Change;
+
+/// The requests that have a result.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Answers {
+    /// The requests by the incarnation that asked.
+    answered: BTreeMap<ReplicaId, Answered>,
+    /// New results of this incarnation's requests.
+    #[serde(skip)]
+    new: Vec<(u64, Vec<u8>)>,
+}
+
+impl Answers {
+    /// Returns true if the request of an incarnation has a result, or needs none any more.
+    pub fn is_answered(&self, incarnation: ReplicaId, number: u64) -> bool {
+        self.answered.get(&incarnation).is_some_and(|answered| answered.has(number))
+    }
+
+    /// Takes the new results of this incarnation's requests, each with its number.
+    pub fn take_results(&mut self) -> Vec<(u64, Vec<u8>)> {
+        std::mem::take(&mut self.new)
+    }
+
+    /// Returns true if there are new results of this incarnation's requests.
+    pub const fn has_results(&self) -> bool {
+        !self.new.is_empty()
+    }
+
+    /// Notes a result. Returns false for any other change.
+    pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId) -> bool {
+        let Change::Result { incarnation, number, before, reply } = change else { return false };
+        // Requests of earlier incarnations are never repeated.
+        self.answered.retain(|known, _| known.node != incarnation.node || known == incarnation);
+        self.answered.entry(*incarnation).or_default().add(*number, *before);
+        if *incarnation == me {
+            self.new.push((*number, reply.to_vec()));
+        }
+        true
+    }
+
+    /// Adds the results of another store.
+    pub(super) fn merge(&mut self, other: Self) {
+        for (incarnation, theirs) in other.answered {
+            let ours = self.answered.entry(incarnation).or_default();
+            ours.before = ours.before.max(theirs.before);
+            let numbers = theirs.answered.into_iter().flat_map(|(first, last)| first..=last);
+            numbers.for_each(|number| ours.add(number, 0));
+        }
+    }
+}
+
+/// The results of one incarnation's requests.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Answered {
+    /// No request before this number is open.
+    before: u64,
+    /// The first and last numbers of later requests that have a result. A client can wait for long while others get theirs, so
+    /// these are ranges.
+    answered: BTreeMap<u64, u64>,
+}
+
+impl Answered {
+    fn has(&self, number: u64) -> bool {
+        let range = self.answered.range(..=number).next_back();
+        number < self.before || range.is_some_and(|(_, last)| *last >= number)
+    }
+
+    fn add(&mut self, number: u64, before: u64) {
+        self.before = self.before.max(before);
+        if !self.has(number) {
+            let previous = self.answered.range(..number).next_back().filter(|(_, last)| **last + 1 == number);
+            let first = previous.map_or(number, |(first, _)| *first);
+            let last = self.answered.remove(&(number + 1)).unwrap_or(number);
+            self.answered.insert(first, last);
+        }
+        while let Some(range) = self.answered.first_entry()
+            && *range.get() < self.before
+        {
+            range.remove();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Answered;
+
+    #[test]
+    fn results_take_little_memory_while_a_client_waits() {
+        let mut results = Answered::default();
+        for number in [3, 5, 4, 9, 2].into_iter().chain(10..1000) {
+            results.add(number, 1);
+        }
+        assert_eq!(results.answered.len(), 2);
+        let has = |results: &Answered| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
+        assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
+        results.add(6, 8);
+        assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
+        assert_eq!(results.answered.len(), 1);
+    }
+}

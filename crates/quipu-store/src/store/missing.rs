@@ -1,0 +1,139 @@
+//! Values that a store lacks. It has a patch of a string, but a concurrent change had replaced what the patch was made on.
+
+use std::collections::BTreeSet;
+
+use quipu_crdt::{NodeName, ReplicaId};
+
+use crate::causal::{Dot, Incarnations};
+use crate::keyspace::{Keyspace, Object};
+use crate::types::string::Scalar;
+
+/// A value, and the change that made it.
+pub(crate) type Patched = ((ReplicaId, u64), Vec<u8>);
+
+/// The keys under which a store may lack the value of a patch.
+#[derive(Default)]
+pub(super) struct MissingValues(BTreeSet<Vec<u8>>);
+
+impl MissingValues {
+    /// Notes a key if one of its values is missing.
+    pub(super) fn note(&mut self, keys: &Keyspace, key: &[u8]) {
+        if first_missing(keys, key).is_some() {
+            self.0.insert(key.to_vec());
+        }
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        self.0.contains(key)
+    }
+
+    /// Returns the keys that still lack a value, each with the site that wrote it, and forgets the others.
+    pub(super) fn list(&mut self, keys: &Keyspace, incarnations: &Incarnations) -> Vec<(Vec<u8>, NodeName)> {
+        let mut found = Vec::new();
+        self.0.retain(|key| {
+            let dot = first_missing(keys, key);
+            found.extend(dot.map(|dot| (key.clone(), incarnations.id(dot.incarnation()).node)));
+            dot.is_some()
+        });
+        found
+    }
+}
+
+/// Returns the values of a key that no frame has, each with the change that made it.
+pub(super) fn patched(keys: &Keyspace, incarnations: &Incarnations, key: &[u8]) -> Vec<Patched> {
+    let patched = strings_of(keys, key).flat_map(Scalar::patched);
+    patched.map(|(dot, value)| (incarnations.wire_id(dot), value.to_vec())).collect()
+}
+
+/// Returns the string under a key, and the one that an expiry hides.
+pub(super) fn strings_of<'a>(keys: &'a Keyspace, key: &[u8]) -> impl Iterator<Item = &'a Scalar> {
+    keys.object(key).into_iter().flat_map(Object::strings)
+}
+
+fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
+    strings_of(keys, key).find_map(|scalar| scalar.missing().next())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::outbox::BUFFER;
+    use crate::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Store, execute};
+
+    #[test]
+    fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
+        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        let long = vec![b'x'; 1 << 20];
+        let (mut head, mut frames) = (Vec::new(), Vec::new());
+        for (format, max) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
+            paris.write_format(format);
+            let commands: [&[&[u8]]; 4] = [
+                &[b"SET", b"k", &long],
+                &[b"APPEND", b"k", b"abc"],
+                &[b"SETRANGE", b"k", b"5", b"def"],
+                &[b"SETRANGE", b"new", b"1000000", b"z"],
+            ];
+            for (index, args) in commands.into_iter().enumerate() {
+                execute(&mut paris, Database::STORED, args, &mut Replies::default());
+                let frame = paris.take_frames().next().unwrap().bytes;
+                assert!(index == 0 || frame.len() < max, "{} bytes for {index}", frame.len());
+                assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
+                if index == 0 {
+                    (head, frames) = (paris.snapshot_head(), Vec::new());
+                } else {
+                    frames.push(frame);
+                }
+            }
+        }
+        assert_eq!(paris.dump(), tokyo.dump());
+        assert!(paris.outbox.unsent_memory() <= BUFFER, "the memory of the longest change is not kept");
+        // The frames after the head repeat changes that the chunk already has. What the first patch refers to is gone.
+        let mut oslo = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &head).unwrap();
+        oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
+        for frame in frames {
+            assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
+        }
+        assert_eq!((paris.dump(), Vec::new()), (oslo.dump(), oslo.missing()));
+    }
+
+    #[test]
+    fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
+        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        paris.write_format(FORMAT);
+        execute(&mut paris, Database::STORED, &[b"SET", b"k", &[b'x'; 2000]], &mut Replies::default());
+        let first = paris.take_frames().next().unwrap().bytes;
+        assert_eq!(tokyo.receive(&first), Ok(Receipt::Applied));
+        paris.set_time(1);
+        execute(&mut paris, Database::STORED, &[b"APPEND", b"k", b"paris"], &mut Replies::default());
+        execute(&mut tokyo, Database::STORED, &[b"SET", b"k", b"tokyo"], &mut Replies::default());
+        let patch = paris.take_frames().next().unwrap().bytes;
+        tokyo.take_frames().for_each(drop);
+        let mut snapshot =
+            Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.snapshot_head()).unwrap();
+        snapshot.add_chunk(&tokyo.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
+        assert_eq!(snapshot.receive(&patch), Ok(Receipt::Applied));
+        assert_eq!(snapshot.missing(), [(b"k".to_vec(), "paris".into())]);
+        snapshot.take_place_of(&mut paris);
+        assert_eq!((snapshot.missing(), snapshot.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
+        // Others still lack it.
+        snapshot.write_out(b"k");
+        assert_eq!(snapshot.take_frames().count(), 1);
+    }
+
+    #[test]
+    fn a_flush_removes_a_value_that_this_site_lacks() {
+        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
+        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        paris.write_format(FORMAT);
+        for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
+            execute(&mut paris, Database::STORED, &args, &mut Replies::default());
+            let frame = paris.take_frames().next().unwrap().bytes;
+            assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
+            execute(&mut tokyo, Database::STORED, &[b"FLUSHALL"], &mut Replies::default());
+            tokyo.take_frames().for_each(drop);
+        }
+        assert_eq!((tokyo.missing(), tokyo.dump().len()), (Vec::new(), 0));
+    }
+}

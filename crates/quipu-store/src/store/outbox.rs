@@ -1,0 +1,79 @@
+//! The changes of this site, from their encoding until the host takes them as frames.
+
+use std::collections::VecDeque;
+
+use crate::frame::{Frame, Header, IncrementWriter};
+use crate::types::Change;
+
+/// Size of a frame's changes, in bytes, after which the next one begins. Sites receive and apply a frame as a whole.
+pub(super) const MAX_FRAME: usize = 16 << 20;
+
+/// Size of the buffer for changes that is kept for the next frame, in bytes.
+pub(super) const BUFFER: usize = 1 << 20;
+
+/// The open frame, and the sealed ones that the host has not taken yet.
+#[derive(Default)]
+pub struct Outbox {
+    /// The encoded changes of the open frame, and their number.
+    changes: Vec<u8>,
+    count: u64,
+    /// The increments of the frame that is being sealed. Empty otherwise.
+    increments: IncrementWriter,
+    sealed: VecDeque<Frame>,
+}
+
+impl Outbox {
+    /// Takes the frames that have ended, without the open one. Receiving a frame ends the open one.
+    pub fn take_sealed(&mut self) -> impl Iterator<Item = Frame> + '_ {
+        self.sealed.drain(..)
+    }
+
+    /// Puts frames back that were taken too early.
+    pub fn put_back(&mut self, frames: Vec<Frame>) {
+        self.sealed.extend(frames);
+    }
+
+    /// Returns the size of the changes that the host has not taken yet.
+    #[inline]
+    pub fn uncommitted_bytes(&self) -> usize {
+        self.changes.len() + if self.sealed.is_empty() { 0 } else { self.sealed_bytes() }
+    }
+
+    /// Returns the memory of the changes that the host has not taken yet.
+    pub fn unsent_memory(&self) -> usize {
+        self.changes.capacity() + self.sealed_bytes()
+    }
+
+    /// Adds a change to the open frame.
+    pub(super) fn append(&mut self, change: &Change<'_>) {
+        let changes = std::mem::take(&mut self.changes);
+        self.changes =
+            postcard::to_extend(change, changes).expect("a change has no part that cannot be encoded");
+        self.count += 1;
+    }
+
+    /// Returns true if the next frame should begin.
+    pub(super) const fn is_full(&self) -> bool {
+        self.changes.len() > MAX_FRAME
+    }
+
+    /// Lets `write` add the increments that end the open frame. Returns the number of all its changes, and that of the increments.
+    pub(super) fn finish(&mut self, write: impl FnOnce(&mut IncrementWriter)) -> (u64, u64) {
+        write(&mut self.increments);
+        (self.count + self.increments.count(), self.increments.count())
+    }
+
+    /// Seals the open frame, and begins the next one.
+    pub(super) fn seal(&mut self, header: &Header) -> &Frame {
+        self.sealed.push_back(Frame::new(header, &self.changes, self.increments.bytes()));
+        self.changes.clear();
+        self.changes.shrink_to(BUFFER);
+        self.increments.clear();
+        self.count = 0;
+        &self.sealed[self.sealed.len() - 1]
+    }
+
+    fn sealed_bytes(&self) -> usize {
+        self.sealed.iter().map(|frame| frame.bytes.len()).sum()
+    }
+}

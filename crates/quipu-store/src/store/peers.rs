@@ -1,0 +1,51 @@
+//! What the host knows about the other sites. It decides which of them can become a home or get units of a stock.
+
+use std::collections::BTreeSet;
+
+use quipu_crdt::NodeName;
+
+use crate::protocol::{Failure, Result};
+
+/// The other sites.
+#[derive(Default)]
+pub struct Peers {
+    linked: BTreeSet<String>,
+    /// The sites that may not become a home because of their clocks.
+    wrong_clocks: Vec<NodeName>,
+}
+
+impl Peers {
+    /// Notes whether another site is linked. Only linked ones become homes without force.
+    pub fn note_linked(&mut self, site: &str, is_linked: bool) {
+        if is_linked {
+            self.linked.insert(site.to_owned());
+        } else {
+            self.linked.remove(site);
+        }
+    }
+
+    /// Notes the sites that may not become a home because of their clocks.
+    pub fn note_wrong_clocks(&mut self, sites: Vec<NodeName>) {
+        self.wrong_clocks = sites;
+    }
+
+    /// Takes over the links of a store that this one replaces.
+    pub(super) fn take_place_of(&mut self, old: &mut Self) {
+        self.linked = std::mem::take(&mut old.linked);
+    }
+
+    /// Returns the names of the linked sites.
+    pub(crate) const fn linked(&self) -> &BTreeSet<String> {
+        &self.linked
+    }
+
+    /// Refuses a site as a home if its clock is wrong.
+    pub(crate) fn check_clock(&self, site: &str) -> Result {
+        if self.wrong_clocks.iter().any(|wrong| wrong.as_str() == site) {
+            return Err(Failure::from(format!(
+                "ERR the clock of {site} is wrong or not compared yet, so it cannot become the home: see clock_status in its INFO"
+            )));
+        }
+        Ok(())
+    }
+}

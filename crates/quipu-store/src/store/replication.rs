@@ -1,0 +1,488 @@
+//! Replication: local changes become frames, and the frames of other sites become changes.
+//!
+//! Every change passes the same parts in the same order: a running save, the notes of a replay, the keyspace, and the clients that watch.
+
+use quipu_crdt::{NodeName, ReplicaId};
+use serde_bytes::Bytes;
+
+use super::Store;
+use super::flush::{add_seen, seen_at};
+use super::missing::{Patched, patched, strings_of};
+use crate::causal::{Author, Dot, Incarnation};
+use crate::database::{Databases, RESERVED, key_at};
+use crate::format::TIMED;
+use crate::frame::{Batch, Frame, FrameError, Header, Parsed, header};
+use crate::keyspace::{Content, Object};
+use crate::number::Number;
+use crate::types::string::Scalar;
+use crate::types::{Change, Target};
+
+/// The result of receiving a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Receipt {
+    /// The changes were applied.
+    Applied,
+    /// The changes were already known.
+    Known,
+    /// Something that the frame's author had seen has not arrived yet. Receive the frame again later.
+    Early,
+    /// The frame removes everything that its author had seen. The store knows more, and no longer remembers all of that. It
+    /// needs the content of a site that has applied the frame.
+    Forgotten,
+}
+
+/// Local changes.
+impl Store {
+    /// Makes a change of this site.
+    pub(crate) fn change(&mut self, change: &Change<'_>) {
+        self.make(change);
+        self.notify(change.key());
+    }
+
+    /// Makes a change of this site without notifying clients.
+    pub(crate) fn make(&mut self, change: &Change<'_>) {
+        self.before_change(change.key());
+        self.replay.track_change(change, &self.keys);
+        for (cell, before) in self.keys.take_pending_at(self.me, change.key()) {
+            self.number_increments(cell, &before);
+        }
+        let dot = self.append(change);
+        let author = Author { dot, seen: self.incarnations.all_known() };
+        self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
+        if change.key() == RESERVED {
+            self.read_reserved();
+        }
+        if self.outbox.is_full() {
+            self.seal();
+        }
+    }
+
+    /// Puts the pending increments of a counter into the current frame. `before` is the sum before these increments.
+    fn number_increments(&mut self, cell: u32, before: &Number) {
+        let number = self.incarnations.known(self.me) + 1;
+        if let Some((key, total)) = self.keys.number_increments(self.me, cell, number) {
+            let by = total.minus(before);
+            self.append(&Change::Increment { at: Target::key(&key), total, by });
+        }
+    }
+
+    /// Drops what others have left for this site to remove.
+    fn drop_leftovers(&mut self, key: &[u8]) {
+        let Some(object) = self.keys.object(key) else { return };
+        if !object.has_leftovers(self.me, self.passed(key)) {
+            return;
+        }
+        if object.has_value() {
+            self.change(&Change::DropOwn { key: Bytes::new(key) });
+        } else {
+            self.clear(key);
+        }
+    }
+
+    /// Numbers a change and puts it into the open frame.
+    pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
+        debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
+        let number = self.last_number() + 1;
+        self.incarnations.set_known(self.me, number);
+        self.outbox.append(change);
+        Dot::new(self.me, number)
+    }
+
+    /// Ends the open frame, if anything was changed.
+    pub(crate) fn seal(&mut self) {
+        for key in std::mem::take(&mut self.leftovers) {
+            self.drop_leftovers(&key);
+        }
+        for (cell, before) in self.keys.take_fractions() {
+            self.number_increments(cell, &before);
+        }
+        let me = self.me;
+        let known = self.last_number();
+        let (count, increments) =
+            self.outbox.finish(|writer| self.keys.number_all_increments(me, known, writer));
+        if count == 0 {
+            return;
+        }
+        self.incarnations.set_known(me, known + increments);
+        let first = known + increments + 1 - count;
+        let seen = self.incarnations.newer_than_seen_by(me);
+        for (id, number) in &seen {
+            let incarnation = self.incarnations.index_of(*id);
+            self.incarnations.note_seen(me, incarnation, *number);
+        }
+        if first == 1 {
+            self.incarnations.begin(me);
+        }
+        let header = Header {
+            version: self.format,
+            incarnation: self.id(),
+            first,
+            count,
+            increments,
+            time: self.now,
+            seen,
+        };
+        let frame = self.outbox.seal(&header);
+        if !self.recent.is_unused() {
+            self.recent.add(frame.clone());
+        }
+    }
+
+    /// Must be called before a key changes.
+    #[inline]
+    pub(super) fn before_change(&mut self, key: &[u8]) {
+        if let Some(save) = &mut self.save {
+            save.before_change(key, &self.keys, &self.incarnations);
+        }
+    }
+
+    /// Returns true if clients watch or track any keys.
+    #[inline]
+    pub(crate) fn is_observed(&self) -> bool {
+        !self.watches.is_empty() || self.tracking.is_on()
+    }
+
+    /// Notes a change of a key for the clients that watch or track it.
+    pub(crate) fn notify(&mut self, key: &[u8]) {
+        self.watches.note(key);
+        self.tracking.note(key);
+    }
+
+    /// Reads the libraries and the places of the databases again, after the reserved key has changed.
+    pub(super) fn read_reserved(&mut self) {
+        self.scripts.forget_libraries();
+        let new = self
+            .reserved_field(Databases::FIELD)
+            .and_then(|value| Databases::parse(&value))
+            .unwrap_or_default();
+        let old = std::mem::replace(&mut self.databases, new);
+        if old == new {
+            return;
+        }
+        let has = |name: &[u8]| self.keys.get(name, self.now).is_some_and(Content::is_alive);
+        self.watches.note_each(|name| {
+            let moved = new.get(old.number_of(name)).map(|database| database.name_of(key_at(name)));
+            moved.is_some_and(|moved| *moved != *name && (has(name) || has(&moved)))
+        });
+        self.watches.note_swap();
+        self.tracking.note_all();
+    }
+}
+
+/// Frames.
+impl Store {
+    /// Returns the changes made here since the last call, in order. The host appends them to its WAL and sends them to
+    /// other sites.
+    pub fn take_frames(&mut self) -> impl Iterator<Item = Frame> + '_ {
+        self.seal();
+        self.outbox.take_sealed()
+    }
+
+    /// Applies the changes of a frame, unless they are known or come too early.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
+        let parsed = Parsed::parse(frame)?;
+        let header = &parsed.header;
+        if !self.incarnations.has_room_for(&[header.incarnation]) {
+            return Err(FrameError::Malformed { at: 0 });
+        }
+        let incarnation = self.incarnations.index_of(header.incarnation);
+        if header.first + header.count - 1 <= self.incarnations.known(incarnation) {
+            return Ok(Receipt::Known);
+        }
+        let arrived = |(id, number): &(ReplicaId, u64)| {
+            self.incarnations
+                .find(*id)
+                .is_some_and(|incarnation| self.incarnations.known(incarnation) >= *number)
+        };
+        if header.first != self.incarnations.known(incarnation) + 1 || !header.seen.iter().all(arrived) {
+            return Ok(Receipt::Early);
+        }
+        self.seal();
+        if header.time > self.now && self.incarnations.are_of_one_site(incarnation, self.me) {
+            // An earlier incarnation of this site has told others that it hides what expired until then.
+            self.set_time(header.time.saturating_add(self.lag));
+        }
+        // After a flush, the store needs the frames that its author had not seen.
+        if parsed.changes.contains(&Change::Flush)
+            && !self
+                .recent
+                .has_all_since(seen_at(&self.incarnations, incarnation, header), &self.incarnations)
+        {
+            return Ok(Receipt::Forgotten);
+        }
+        // The author knows that all sites can read this format.
+        self.write_format(header.version);
+        for (id, number) in &header.seen {
+            let seen = self.incarnations.index_of(*id);
+            self.incarnations.note_seen(incarnation, seen, *number);
+        }
+        if header.first == 1 {
+            self.incarnations.begin(incarnation);
+        }
+        if header.version >= TIMED {
+            self.incarnations.note_time(incarnation, header.first, header.time);
+        }
+        let first = header.first;
+        let last = first + header.count - 1;
+        let seen = self.incarnations.seen_by(incarnation).to_vec();
+        self.apply(parsed, incarnation, &seen, false);
+        self.incarnations.set_known(incarnation, last);
+        self.recent.add(Frame {
+            incarnation: self.incarnations.id(incarnation),
+            first,
+            last,
+            bytes: frame.to_vec(),
+        });
+        Ok(Receipt::Applied)
+    }
+
+    /// Applies a frame although something that its author had seen is lost everywhere. The store counts that as known from
+    /// now on.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
+        let Parsed { header, .. } = Parsed::parse(frame)?;
+        for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
+            let incarnation = self.incarnations.index_of(id);
+            self.incarnations.set_known(incarnation, self.incarnations.known(incarnation).max(number));
+        }
+        self.receive(frame)
+    }
+
+    /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a flush: the frame's
+    /// own flush and the reserved key are left out.
+    fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
+        let Parsed { header, changes, mut increments } = frame;
+        let flush = changes.iter().rposition(|change| *change == Change::Flush).filter(|_| is_again);
+        for (number, change) in (header.first..).zip(&changes).skip(flush.map_or(0, |at| at + 1)) {
+            let is_done = is_again && change.key() == RESERVED || self.note_decision(change, header.version);
+            if *change == Change::Flush {
+                self.flush_seen(incarnation, number, seen);
+            } else if !is_done {
+                self.before_change(change.key());
+                self.replay.track_change(change, &self.keys);
+                let author = Author { dot: Dot::new(incarnation, number), seen };
+                let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
+                let before = removes.then(|| self.keys.len());
+                self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
+                self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
+                if change.key() == RESERVED {
+                    self.read_reserved();
+                }
+                self.note_received(change.key());
+                if matches!(change, Change::Patch { .. }) {
+                    self.missing.note(&self.keys, change.key());
+                }
+            }
+        }
+        let mut number = header.first + (header.count - header.increments);
+        let mut batch = Batch::default();
+        while batch.fill(&mut increments) {
+            self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
+            for (index, increment) in batch.iter().enumerate() {
+                self.before_change(increment.key);
+                self.replay.track_increment(increment.key, || {
+                    Number::from(increment.total).minus(&increment.before.into())
+                });
+                self.keys.expect_cell(index);
+                let author = Author { dot: Dot::new(incarnation, number), seen };
+                self.keys.apply_increment(
+                    &increment,
+                    &author,
+                    &self.incarnations,
+                    self.me,
+                    &mut self.leftovers,
+                );
+                self.note_received(increment.key);
+                number += 1;
+            }
+        }
+    }
+
+    /// Notes that another site has changed a key, and so uses it.
+    fn note_received(&mut self, key: &[u8]) {
+        self.notify(key);
+        if self.keys.notes_uses() {
+            self.keys.note_use(key);
+        }
+    }
+}
+
+/// [Flushes](super::flush).
+impl Store {
+    /// Removes everything with one change. Returns false if this is not possible.
+    pub(crate) fn flush(&mut self) -> bool {
+        let is_possible = self.recent.may_flush() && self.format >= Change::Flush.format();
+        if is_possible {
+            let passed = self.passed_expiries();
+            // Pending increments disappear with their counters, and need no number.
+            self.append(&Change::Flush);
+            self.remove_all();
+            self.recent.remove(self.incarnations.all_known(), &self.incarnations);
+            for (key, since, until) in passed {
+                self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
+            }
+        }
+        is_possible
+    }
+
+    /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older values, which can
+    /// still arrive.
+    fn passed_expiries(&self) -> Vec<(Vec<u8>, u64, u64)> {
+        let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
+        let expiry = |(_, name, object): (_, &[u8], &Object)| {
+            let passed = object.passed(self.now);
+            let expiry = object.expiries.iter().find(|expiry| expiry.until == passed)?;
+            Some((name.to_vec(), expiry.since, passed))
+        };
+        keys.filter_map(expiry).collect()
+    }
+
+    /// Returns true for a frame whose changes the author of a flush had not seen.
+    pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
+        let parsed = header(flush).ok();
+        let seen = parsed.and_then(|(header, _)| {
+            Some(seen_at(&self.incarnations, self.incarnations.find(header.incarnation)?, &header))
+        });
+        move |frame| {
+            let incarnation = self.incarnations.find(frame.incarnation).map(usize::from);
+            incarnation.zip(seen.as_ref()).is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
+        }
+    }
+
+    /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames that its author
+    /// had not seen, in the order in which they were applied.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
+        let known = self.recent.with_frames(unseen);
+        let before = std::mem::replace(&mut self.recent, known);
+        let receipt = self.receive(frame);
+        if receipt == Ok(Receipt::Applied) {
+            self.recent.limit(before.max());
+        } else {
+            self.recent = before;
+        }
+        receipt
+    }
+
+    /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies everything again that the
+    /// author had not `seen`.
+    pub(crate) fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
+        let mut seen = seen.to_vec();
+        seen.resize(self.incarnations.all_known().len(), 0);
+        seen[usize::from(incarnation)] = number;
+        self.recent.remove(&seen, &self.incarnations);
+        // What the remembered patches were made on is removed, so their values are carried over.
+        let keys = self.recent.patched_keys().into_iter();
+        let values: Vec<_> = keys.map(|key| (patched(&self.keys, &self.incarnations, &key), key)).collect();
+        self.remove_all();
+        self.apply_again();
+        for (values, key) in values {
+            self.supply(&key, values);
+        }
+    }
+
+    /// Applies all remembered frames to the empty content. What their authors had seen before these frames is removed, so
+    /// it has no effect.
+    fn apply_again(&mut self) {
+        let recent = std::mem::take(&mut self.recent);
+        let known = self.incarnations.all_known().to_vec();
+        let mut rows = vec![Vec::new(); known.len()];
+        // The order of arrival in a stream depends on what is known when an entry arrives.
+        for frame in recent.frames().rev() {
+            if let Some(incarnation) = self.incarnations.find(frame.incarnation) {
+                self.incarnations.set_known(incarnation, frame.first - 1);
+            }
+        }
+        for frame in recent.frames() {
+            let Ok(parsed) = Parsed::parse(&frame.bytes) else { continue };
+            let Some(incarnation) = self.incarnations.find(frame.incarnation) else { continue };
+            let row = &mut rows[usize::from(incarnation)];
+            add_seen(row, &self.incarnations, &parsed.header);
+            if incarnation == self.me {
+                // The flush may have left something that only this site can remove.
+                self.leftovers.extend(parsed.changes.iter().map(|change| change.key().to_vec()));
+            }
+            self.apply(parsed, incarnation, row, true);
+            self.incarnations.set_known(incarnation, frame.last);
+        }
+        (0..).zip(known).for_each(|(incarnation, number)| self.incarnations.set_known(incarnation, number));
+        self.recent = recent;
+    }
+
+    /// Goes on with an empty content, except for the reserved key.
+    fn remove_all(&mut self) {
+        self.watches.note_each(|key| self.keys.content(key).is_some_and(Content::is_alive));
+        self.tracking.note_all();
+        let removed = self.keys.replace();
+        let unneeded = match &mut self.save {
+            Some(save) => removed.and_then(|keys| save.keep(keys)),
+            None => removed,
+        };
+        if let Some(keys) = unneeded {
+            self.keys.free_later(keys);
+        }
+        self.note_flush();
+    }
+
+    /// Notes that all keys are new: unfinished snapshots begin again, and what clients have changed during a replay is gone.
+    pub(super) fn note_flush(&mut self) {
+        self.flushes += 1;
+        self.replay.forget_all();
+    }
+}
+
+/// [Missing values](super::missing).
+impl Store {
+    /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it. A site that has the value
+    /// can [write it out](Self::write_out).
+    pub fn missing(&mut self) -> Vec<(Vec<u8>, NodeName)> {
+        self.missing.list(&self.keys, &self.incarnations)
+    }
+
+    /// Returns true if readers may see an older value of a key than at other sites with the same version.
+    pub fn lacks_value(&self, name: &[u8]) -> bool {
+        self.missing.contains(name)
+    }
+
+    /// Writes out the values of a key that only this store and others with the same patches have.
+    pub fn write_out(&mut self, key: &[u8]) {
+        for (of, value) in patched(&self.keys, &self.incarnations, key) {
+            // Nothing changes for the clients of this site.
+            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&value) });
+        }
+    }
+
+    /// Replaces the missing values of a key, which nobody has, with the value that readers see.
+    pub fn give_up(&mut self, key: &[u8]) {
+        let shown = self.string(key).ok().flatten().unwrap_or_default().into_owned();
+        let missing: Vec<Dot> = strings_of(&self.keys, key).flat_map(Scalar::missing).collect();
+        for dot in missing {
+            let of = self.incarnations.wire_id(dot);
+            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&shown) });
+        }
+    }
+
+    /// Sets missing values of a key. An earlier content of this site had them.
+    pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
+        self.before_change(key);
+        let incarnations = &self.incarnations;
+        let values = values.into_iter().filter_map(|((incarnation, number), value)| {
+            Some((Dot::new(incarnations.find(incarnation)?, number), value))
+        });
+        self.keys.restore(key, |object| {
+            for (dot, value) in values {
+                let lacks = |scalar: &&mut Scalar| scalar.missing().any(|missing| missing == dot);
+                if let Some(scalar) = object.strings_mut().find(lacks) {
+                    scalar.supply(dot, value);
+                }
+            }
+        });
+    }
+}

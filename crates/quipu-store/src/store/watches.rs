@@ -1,0 +1,130 @@
+//! Keys whose changes are counted for `WATCH`, or listed for clients that wait for elements.
+
+use std::collections::BTreeMap;
+
+use crate::database::RESERVED;
+
+/// The keys that clients watch or wait for.
+#[derive(Default)]
+pub struct Watches {
+    /// The number of changes and the number of watchers of each watched key.
+    counts: BTreeMap<Vec<u8>, (u64, usize)>,
+    /// The number of changes of the reserved key, which the server always has to know.
+    reserved: u64,
+    /// The watched keys for whose elements clients wait, with the number of clients, and true if the key is in `ready`.
+    awaited: BTreeMap<Vec<u8>, (usize, bool)>,
+    /// Those that have changed.
+    ready: Vec<Vec<u8>>,
+    /// True if the awaited names may belong to other databases than when their clients began to wait.
+    is_swapped: bool,
+}
+
+impl Watches {
+    /// Starts to count the changes of a key, and returns the count so far. Each call needs one call of
+    /// [`Self::unwatch`].
+    pub fn watch(&mut self, key: &[u8]) -> u64 {
+        let (changes, watchers) = self.counts.entry(key.to_vec()).or_default();
+        *watchers += 1;
+        *changes
+    }
+
+    /// Ends one [`Self::watch`].
+    pub fn unwatch(&mut self, key: &[u8]) {
+        if let Some((_, watchers)) = self.counts.get_mut(key) {
+            *watchers -= 1;
+            if *watchers == 0 {
+                self.counts.remove(key);
+            }
+        }
+    }
+
+    /// Lists a key from now on when it has changed. Each call needs one call of [`Self::end_wait`].
+    pub fn await_key(&mut self, key: &[u8]) {
+        self.watch(key);
+        self.awaited.entry(key.to_vec()).or_default().0 += 1;
+    }
+
+    /// Ends one [`Self::await_key`].
+    pub fn end_wait(&mut self, key: &[u8]) {
+        self.unwatch(key);
+        if let Some((clients, _)) = self.awaited.get_mut(key) {
+            *clients -= 1;
+            if *clients == 0 {
+                self.awaited.remove(key);
+            }
+        }
+    }
+
+    /// Returns true if an awaited key has changed, or databases were exchanged.
+    #[inline]
+    pub const fn has_ready(&self) -> bool {
+        !self.ready.is_empty() || self.is_swapped
+    }
+
+    /// Returns true if databases were exchanged since the last call. Clients then wait for other stored names.
+    pub const fn take_swapped(&mut self) -> bool {
+        std::mem::replace(&mut self.is_swapped, false)
+    }
+
+    /// Lists an awaited key as if it had changed.
+    pub fn note_ready(&mut self, key: &[u8]) {
+        if let Some((_, is_ready @ false)) = self.awaited.get_mut(key) {
+            *is_ready = true;
+            self.ready.push(key.to_vec());
+        }
+    }
+
+    /// Takes the awaited keys that have changed since the last call, in this order.
+    pub fn take_ready(&mut self) -> Vec<Vec<u8>> {
+        let ready = std::mem::take(&mut self.ready);
+        for key in &ready {
+            if let Some((_, is_ready)) = self.awaited.get_mut(key) {
+                *is_ready = false;
+            }
+        }
+        ready
+    }
+
+    /// Returns the number of changes of a watched key, or of the reserved one.
+    pub fn changes_of(&self, key: &[u8]) -> u64 {
+        if key == RESERVED {
+            return self.reserved;
+        }
+        self.counts.get(key).map_or(0, |(changes, _)| *changes)
+    }
+
+    #[inline]
+    pub(super) fn is_empty(&self) -> bool {
+        self.counts.is_empty()
+    }
+
+    /// Notes a change of a key.
+    pub(super) fn note(&mut self, key: &[u8]) {
+        self.reserved += u64::from(key == RESERVED);
+        if let Some((changes, _)) = self.counts.get_mut(key) {
+            *changes += 1;
+            self.note_ready(key);
+        }
+    }
+
+    /// Notes a change of the watched keys for which `has_changed` is true.
+    pub(super) fn note_each(&mut self, has_changed: impl Fn(&[u8]) -> bool) {
+        let changed: Vec<_> = self.counts.keys().filter(|key| has_changed(key)).cloned().collect();
+        for key in &changed {
+            self.note(key);
+        }
+    }
+
+    /// Notes that databases were exchanged.
+    pub(super) fn note_swap(&mut self) {
+        self.is_swapped |= !self.awaited.is_empty();
+    }
+
+    /// Notes that the whole content was replaced, with the reserved key.
+    pub(super) fn note_all(&mut self) {
+        self.counts.values_mut().for_each(|(changes, _)| *changes += 1);
+        self.reserved += 1;
+        self.ready = self.awaited.keys().cloned().collect();
+        self.note_swap();
+    }
+}

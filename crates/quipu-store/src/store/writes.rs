@@ -1,0 +1,336 @@
+//! The writes that all data types share: removing and expiring keys, and the fields of the store's own metadata.
+//!
+//! The short paths of `SET` and `INCR` are here too, because they change the keyspace without a [`Change`].
+
+use quipu_crdt::VersionVector;
+use serde_bytes::Bytes;
+
+use super::Store;
+use super::eviction::{Eviction, Policy};
+use super::expiry::kept_expiries;
+use super::sums::{Folded, OwnedIncrements, OwnedSums, borrowed, freed};
+use crate::causal::Dot;
+use crate::database::{Databases, RESERVED};
+use crate::format::TIMED;
+use crate::keyspace::{Content, Expiry, NEVER, Object};
+use crate::number::Number;
+use crate::types::stock::is_stock;
+use crate::types::string::Shown;
+use crate::types::zset::ScoreChange;
+use crate::types::{AnyChange, Change, Fields, Ids, Target};
+
+/// Time before the last expiry for which the times of changes are kept, in milliseconds.
+const TIMES: u64 = 600_000;
+
+/// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
+const TAKEOVER: u64 = 2_000;
+
+impl Store {
+    /// Prepares a key for a new value. If the key has expired, it begins anew.
+    pub(crate) fn refresh(&mut self, key: &[u8]) {
+        if !self.keys.has_expiries() {
+            return;
+        }
+        let Some(content) = self.keys.content(key) else { return };
+        let expiry = content.expiry();
+        let is_old = expiry <= self.now || expiry != NEVER && !content.is_alive();
+        match self.passed(key) {
+            0 if is_old => self.clear(key),
+            0 => {}
+            passed => self.mark(key, passed),
+        }
+    }
+
+    /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes these values at once.
+    pub(crate) fn passed(&self, key: &[u8]) -> u64 {
+        if self.format < TIMED || !self.keys.has_passed_expiries() {
+            return 0;
+        }
+        self.keys.object(key).map_or(0, |object| object.passed(self.now))
+    }
+
+    /// Says that this site writes to a key after an expiry.
+    fn mark(&mut self, key: &[u8], passed: u64) {
+        let Some(object) = self.keys.object(key) else { return };
+        if object.expiries.marks_after(passed).any(|mark| mark.incarnation() == self.me) {
+            return;
+        }
+        let ahead = object.expiries.iter().map(|expiry| expiry.until).filter(|until| *until > passed);
+        let keeps = ahead.chain(object.kept(passed, &self.incarnations)).collect();
+        let since = self.now.max(passed);
+        self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
+    }
+
+    /// Removes a key.
+    pub(crate) fn clear(&mut self, key: &[u8]) {
+        let passed = self.passed(key);
+        if passed == 0 {
+            let increments = self.increments_under(key);
+            return self.change(&Change::Clear { at: Target::key(key), seen: borrowed(&increments) });
+        }
+        self.free_all_scores(key);
+        // An expiry that has passed goes on hiding older values.
+        let Some(object) = self.keys.object(key) else { return };
+        let keeps = object.kept(passed, &self.incarnations);
+        let increments = self.sums().in_object(object, |_| true);
+        let increments = freed(&increments);
+        self.change(&Change::Free {
+            key: Bytes::new(key),
+            from: 0,
+            until: NEVER,
+            marks: Vec::new(),
+            increments,
+            keeps,
+        });
+    }
+
+    /// Removes whatever is under a key, so that new content can follow.
+    pub(crate) fn empty(&mut self, key: &[u8]) {
+        if self.keys.table().find(key).is_some() {
+            self.clear(key);
+            self.refresh(key);
+        }
+    }
+
+    /// Sets the time from which a key is hidden.
+    pub(crate) fn set_expiry(&mut self, key: &[u8], until: u64) {
+        if self.format < TIMED {
+            return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
+        }
+        let passed = self.passed(key);
+        let mut since = self.now.max(passed);
+        let mut keeps = Vec::new();
+        if let Some(object) = self.keys.object(key) {
+            let replaced = object.expiries.iter().filter(|expiry| expiry.until > passed);
+            since = replaced.map(|expiry| expiry.since).fold(since, u64::min);
+            keeps = object.kept(passed, &self.incarnations);
+        }
+        // Another site's clock can be ahead.
+        let until = until.max(passed + 1);
+        self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
+    }
+
+    /// Sets an expiry. If the expiry has passed, the key is removed at once.
+    pub(crate) fn expire_at(&mut self, key: &[u8], expiry: u64) {
+        let expiry = self.replay.held(expiry);
+        if expiry <= self.now() {
+            self.clear(key);
+        } else {
+            self.set_expiry(key, expiry);
+        }
+    }
+
+    /// Removes the expiry of a key. Returns false if there is none.
+    pub(crate) fn persist(&mut self, key: &[u8]) -> bool {
+        let has_expiry = self.get(key).is_some_and(|content| content.expiry() != NEVER);
+        if has_expiry {
+            self.set_expiry(key, NEVER);
+        }
+        has_expiry
+    }
+
+    /// Removes what has expired in at most `max` keys, and returns their number. All present members must have reached the
+    /// time `until`, and have all changes of `known_by_all` since then at the latest. So none can still prolong an expiry
+    /// that is among these changes. Other keys stay.
+    ///
+    /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can prolong what they
+    /// know, so older values and expiries stay as well.
+    pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
+        let until = until.min(self.now);
+        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.incarnations.id(dot.incarnation()));
+        let due = self.sweep.find(&self.keys, since, until, max, |time, object| {
+            let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me;
+            // One site is enough. The others wait whether it does its work.
+            let is_due =
+                self.format < TIMED || time + TAKEOVER <= until || object.expiries.iter().any(is_own);
+            let mut passed = object.expiries.iter().filter(|expiry| expiry.until <= until);
+            is_due && passed.all(|expiry| is_known(expiry.dot))
+        });
+        for key in &due {
+            if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
+        }
+        // No expiry needs the times of older changes any more.
+        let away = if since == 0 { until } else { since };
+        let needed = until.min(away).min(self.keys.first_expiry());
+        self.incarnations.forget_times(needed.saturating_sub(TIMES));
+        due.len()
+    }
+
+    /// Removes the hidden values of a key that were written since a time, and the expiries that hide nothing else.
+    fn free(&mut self, key: &[u8], since: u64, until: u64) {
+        let Some(object) = self.keys.object(key) else { return };
+        // An absent site could bring the older units back, without the newer sales.
+        if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
+            return;
+        }
+        let Some(keeps) = kept_expiries(object, &self.incarnations, since, until) else { return };
+        let until = object.passed(until);
+        let marks = object.expiries.marks_after(until);
+        let marks = marks.map(|mark| self.incarnations.wire_id(mark)).collect();
+        let (increments, scores) = {
+            let written = object.expiries.written(&self.incarnations);
+            let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
+            (self.sums().in_object(object, is_old), self.sums().in_scores(Content::Object(object), is_old))
+        };
+        self.free_scores(key, &scores);
+        let increments = freed(&increments);
+        self.change(&Change::Free { key: Bytes::new(key), from: since, until, marks, increments, keeps });
+    }
+
+    /// Sets the eviction policy, and the number of keys that are looked at for each one that is removed.
+    pub fn set_policy(&mut self, policy: Policy, samples: usize) {
+        self.eviction = Eviction::new(policy, samples);
+        self.keys.measure_uses(self.eviction.measure());
+    }
+
+    /// Removes a key that the policy allows, and returns its stored name. Returns `None` if there is none.
+    pub fn evict(&mut self) -> Option<Vec<u8>> {
+        let cell = self.eviction.choose(&self.keys, &mut self.rng)?;
+        let name = self.keys.at(cell)?.0.to_vec();
+        self.clear(&name);
+        self.lookups.evicted += 1;
+        Some(name)
+    }
+
+    /// Replaces a string with one search for the key, if it is a written one without an expiry. Most keys are like that. Returns false
+    /// for any other content.
+    pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
+        self.before_change(key);
+        let dot = Dot::new(self.me, self.incarnations.known(self.me) + 1);
+        let since = if self.incarnations.time(dot) == 0 { 0 } else { self.now };
+        if !self.keys.overwrite(key, value, dot, self.now, since) {
+            return false;
+        }
+        let at = Target::key(key);
+        let value = Bytes::new(value);
+        self.append(&Change::Write { at, time: self.now, value, keeps_expiry: false, seen: Vec::new() });
+        self.notify(key);
+        if self.outbox.is_full() {
+            self.seal();
+        }
+        true
+    }
+
+    /// Adds to a counter; the caller has checked that the sum fits.
+    pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
+        self.fold(Target::key(key));
+        self.replay.track_increment(key, || by.clone());
+        self.keys.increment(self.me, key, by, (&self.incarnations, self.format));
+        self.notify(key);
+    }
+
+    /// Adds to a counter that needs no object, and returns the sum. Returns `None` for any other content, and if the sum overflows.
+    #[inline]
+    pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
+        self.before_change(key);
+        let sum = self.keys.quick_increment(self.me, key, by)?;
+        self.replay.track_increment(key, || by.into());
+        if self.is_observed() {
+            self.notify(key);
+        }
+        Some(sum)
+    }
+
+    /// Prepares for an increment of a counter: folds the increments of earlier incarnations, if there are several parts.
+    pub(crate) fn fold(&mut self, at: Target<'_>) {
+        self.before_change(at.key);
+        let scalar = match self.keys.content(at.key) {
+            None | Some(Content::Tallies([_])) => return,
+            // What has expired is not worth it.
+            Some(content) if content.expiry() <= self.now => return,
+            Some(Content::Object(object)) if object.expired.is_some() => return,
+            // The sum would hide which increments it contains.
+            Some(Content::Object(object)) if object.ids().is_some_and(Ids::excludes) => return,
+            Some(Content::Hash(fields)) if at.field.is_some_and(|field| !fields.has_several_sums(field)) => {
+                return;
+            }
+            Some(content) => content.counter_at(&at),
+        };
+        if let Some(Folded { last, total, seen }) =
+            scalar.and_then(|scalar| self.sums().folded(&scalar, self.format))
+        {
+            let seen = seen.into_iter().map(|sum| (None, sum)).collect();
+            self.change(&Change::Fold { at, last, total, seen });
+        }
+    }
+
+    /// Writes a field of a hash.
+    pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
+        let at = Target::field(key, field);
+        let sums = self.sums_in_field(&at);
+        let value = Bytes::new(value);
+        self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen: borrowed(&sums) });
+    }
+
+    /// Removes a field of a hash.
+    pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
+        let at = Target::field(key, field);
+        let sums = self.sums_in_field(&at);
+        self.change(&Change::Clear { at, seen: borrowed(&sums) });
+    }
+
+    /// Writes a field of the reserved key.
+    pub fn write_reserved(&mut self, field: &[u8], value: &[u8]) {
+        self.write_field(RESERVED, field, value);
+    }
+
+    /// Removes a field of the reserved key, if it is there.
+    pub fn remove_reserved(&mut self, field: &[u8]) {
+        if self.reserved_field(field).is_some() {
+            self.clear_field(RESERVED, field);
+        }
+    }
+
+    /// Exchanges the content of two databases.
+    pub(crate) fn swap(&mut self, one: usize, other: usize) -> Result<(), &'static str> {
+        self.database(one).and(self.database(other))?;
+        self.write_reserved(Databases::FIELD, &self.databases.swapped(one, other));
+        Ok(())
+    }
+
+    /// Prepares the removal of a key's content, and returns the sums that the removal must name. Those in scores are removed at once.
+    pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
+        self.free_all_scores(key);
+        self.keys.content(key).map_or_else(Vec::new, |content| self.sums().in_key(content))
+    }
+
+    /// Removes increments of other incarnations from the scores under a key.
+    pub(crate) fn free_scores(&mut self, key: &[u8], increments: &OwnedIncrements) {
+        if increments.is_empty() {
+            return;
+        }
+        let increments = freed(increments).into_iter();
+        let increments =
+            increments.map(|(member, last, total)| (member.unwrap_or(Bytes::new(&[])), last, total));
+        let change = AnyChange::SortedSet(ScoreChange::Free(increments.collect()));
+        self.make(&Change::Part { key: Bytes::new(key), change });
+    }
+
+    fn free_all_scores(&mut self, key: &[u8]) {
+        let Some(content) = self.keys.content(key) else { return };
+        self.free_scores(key, &self.sums().in_scores(content, |_| true));
+    }
+
+    fn sums_in_field(&self, at: &Target<'_>) -> OwnedSums {
+        self.keys.content(at.key).map_or_else(Vec::new, |content| self.sums().in_field(content, at))
+    }
+
+    /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most `max` keys.
+    /// Returns true if expiries of the latest replay may remain. The host calls this regularly while nothing is replayed.
+    pub fn release_expiries(&mut self, max: usize) -> bool {
+        let members = self.keys.get(RESERVED, self.now).and_then(Content::part::<Fields>);
+        let me = self.id().node;
+        let due = self.replay.release(&self.keys, max, |dot| {
+            let site = self.incarnations.id(dot.incarnation()).node;
+            let is_member = |members: &Fields| {
+                members.shown(site.as_str().as_bytes(), &self.incarnations) != Shown::Nothing
+            };
+            site == me || !members.is_some_and(is_member)
+        });
+        for (key, expiry) in due {
+            // A key whose time has passed expires as others do, so a concurrent extension still counts.
+            self.set_expiry(&key, expiry.max(self.now + 1));
+        }
+        self.replay.is_releasing()
+    }
+}

@@ -1,0 +1,198 @@
+//! Reading stocks, and selling and moving their units.
+
+use std::ops::Range;
+
+use super::{DIGITS, Stock, StockPart, StockParts, beginning_of, name_of, part_of};
+use crate::causal::interval;
+use crate::format::GENERATIONS;
+use crate::number::{Number, parse_integer};
+use crate::ordered;
+use crate::protocol::{Failure, Result};
+use crate::store::Store;
+use crate::types::hash::Fields;
+use crate::types::hash::writes::increment_field;
+
+/// Longest time for which a site waits until its clock has reached the beginning of a generation, in milliseconds. A later beginning
+/// is from a clock that was wrong.
+const MAX_WAIT: u64 = 20_000;
+
+/// Returns a stock. Without the key there is nothing left.
+pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
+    let StockParts { valid, removed, .. } = parts(store, name)?;
+    let others = ordered::collect(other_sites(store).map(|site| (site, 0)));
+    let mut stock = Stock { here: 0, others, lost: removed.max(0) };
+    for StockPart { site, directory, count, .. } in valid {
+        let sum = match store
+            .directories
+            .owner_of(&site, directory)
+            .and_then(|owner| stock.others.get_mut(owner))
+        {
+            _ if store.directories.is_own(directory) => &mut stock.here,
+            Some(others) => others,
+            None => &mut stock.lost,
+        };
+        // Without generations, a sale at the same time as a removal of the key leaves a negative part.
+        *sum = sum.saturating_add(count.max(0));
+    }
+    Ok(stock)
+}
+
+/// Returns the stock under a key, as it is stored, or an empty one if the key has something else.
+pub fn stock_of(store: &Store, name: &[u8]) -> Stock {
+    stock_at(store, name).unwrap_or_default()
+}
+
+/// Returns the stocks at some cells of which this site has units, with their number.
+pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
+    let names = cells.filter_map(|cell| Some(store.keys.at(cell)?.0));
+    let stocks = names.map(|name| (name.to_vec(), stock_of(store, name).here));
+    stocks.filter(|(_, units)| *units > 0).collect()
+}
+
+/// Adds units to this site's part.
+pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
+    store.refresh(name);
+    let StockParts { generations, valid, .. } = parts(store, name).unwrap_or_default();
+    let generation = match generations.into_iter().find(|generation| has_reached(store, generation)) {
+        Some(generation) => generation,
+        None if store.format() < GENERATIONS || valid.iter().any(|part| part.generation.is_empty()) => {
+            String::new()
+        }
+        None => begin_generation(store, name),
+    };
+    let field = name_of(store.id().node.as_str(), store.directories.own(), &generation);
+    // What is missing was sold from a stock that others had removed.
+    let missing = valid.iter().find(|part| part.name() == field).map_or(0, |part| part.count.min(0));
+    increment_field(store, name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
+}
+
+/// Takes units from this site's parts, and returns how many are of each generation. Takes none if it has too few for now.
+pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
+    let own = parts_for(store, name, count)?;
+    store.refresh(name);
+    let mut all = Vec::new();
+    for part in own {
+        let taken = part.count.min(count);
+        if taken > 0 {
+            increment_field(store, name, part.name().as_bytes(), Number::from(-taken));
+            all.push((part.generation, taken));
+            count -= taken;
+        }
+    }
+    store.directories.note_trade();
+    Some(all)
+}
+
+/// Moves units from this site's part to that of another site. Returns false if the other site is not linked, or this one has too
+/// few for now.
+pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
+    let Some(directory) = linked_directory(store, site) else { return false };
+    let Some(taken) = take_stock(store, name, count) else { return false };
+    for (generation, count) in taken {
+        increment_field(store, name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
+    }
+    true
+}
+
+/// Returns the directory of a linked site. An earlier release has none.
+pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
+    store.directories.of_site(site).filter(|_| store.is_present(site))
+}
+
+/// Refuses another name for a stock of which others have units. They could be selling these under the old name.
+pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
+    let Ok(parts) = parts(store, name) else { return Ok(()) };
+    // Any other hash can have fields that look like parts without a generation.
+    let is_part =
+        |part: &StockPart| !part.generation.is_empty() || other_sites(store).any(|site| site == part.site);
+    match parts
+        .valid
+        .iter()
+        .find(|part| part.count > 0 && !store.directories.is_own(part.directory) && is_part(part))
+    {
+        Some(StockPart { site, .. }) => Err(Failure::from(format!(
+            "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Gives a stock that was just copied to a key a generation of its own. The old markers could bring back what was removed.
+pub(crate) fn renew_stock(store: &mut Store, name: &[u8]) {
+    let Some(parts) = parts(store, name).ok().filter(|parts| !parts.generations.is_empty()) else { return };
+    let generation = if store.format() < GENERATIONS { String::new() } else { begin_generation(store, name) };
+    for marker in &parts.generations {
+        store.clear_field(name, marker.as_bytes());
+    }
+    for part in parts.valid {
+        store.clear_field(name, part.name().as_bytes());
+        increment_field(
+            store,
+            name,
+            name_of(&part.site, part.directory, &generation).as_bytes(),
+            Number::from(part.count),
+        );
+    }
+}
+
+/// Returns true if this site can sell units now.
+pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
+    parts_for(store, name, count).is_some()
+}
+
+/// Returns the parts from which this site can sell now, if they have enough.
+fn parts_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockPart>> {
+    let mut own = parts(store, name).ok()?.valid;
+    own.retain(|part| {
+        part.count > 0 && store.directories.is_own(part.directory) && has_reached(store, &part.generation)
+    });
+    (own.iter().fold(0, |sum: i64, part| sum.saturating_add(part.count)) >= count).then_some(own)
+}
+
+/// Reads the fields of a stock. Without the key there are none.
+fn parts(store: &Store, name: &[u8]) -> Result<StockParts> {
+    let mut generations = Vec::new();
+    let mut valid = Vec::new();
+    for (field, value) in
+        store.part::<Fields>(name)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
+    {
+        let field = std::str::from_utf8(field).map_err(|_| Failure::WRONG_TYPE)?;
+        if beginning_of(field).is_some() {
+            generations.push(field.to_owned());
+        } else {
+            valid.push(part_of(field, parse_integer(&value).unwrap_or(0)).ok_or(Failure::WRONG_TYPE)?);
+        }
+    }
+    ordered::sort(&mut generations);
+    // A generation begins only where there are no older parts, so these remain of a stock that was removed.
+    let is_removed = |part: &mut StockPart| {
+        !(generations.contains(&part.generation) || generations.is_empty() && part.generation.is_empty())
+    };
+    let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, part| sum.saturating_add(part.count));
+    Ok(StockParts { generations, valid, removed })
+}
+
+/// Writes the marker of a new generation, and returns its name.
+fn begin_generation(store: &mut Store, name: &[u8]) -> String {
+    let mask = (1 << (4 * DIGITS)) - 1;
+    let time = interval(store.now()).max(store.passed(name));
+    let random = store.rng.u64(..) ^ store.directories.own();
+    let marker = format!("@{:0DIGITS$x}{:0DIGITS$x}", time & mask, random & mask);
+    store.write_field(name, marker.as_bytes(), b"0");
+    marker
+}
+
+/// Returns true if this site's clock has reached the beginning of a generation. Until then, an expiry of an earlier stock could
+/// remove a sale, and leave the marker and the units.
+fn has_reached(store: &Store, generation: &str) -> bool {
+    beginning_of(generation).is_none_or(|time| time <= store.now() || time - store.now() > MAX_WAIT)
+}
+
+/// Returns the names of the other members and of all linked sites.
+fn other_sites(store: &Store) -> impl Iterator<Item = String> {
+    let members =
+        store.reserved_pairs().filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));
+    let is_other =
+        |site: &String| !site.is_empty() && !site.starts_with('\0') && site != store.id().node.as_str();
+    members.chain(store.peers.linked().iter().cloned()).filter(is_other)
+}
