@@ -59,3 +59,19 @@ fn a_merge_gives_the_same_content_as_the_frames() {
     }
     assert!(inexact < keys / 50, "{inexact} of {keys}");
 }
+
+#[test]
+fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
+    let [mut paris, mut tokyo] = pair();
+    call(&mut paris, "PFADD p old");
+    pass(&mut paris, &mut tokyo);
+    call(&mut tokyo, "FLUSHALL");
+    call(&mut paris, "PFADD p new");
+    // Tokyo's share of the sketch begins with this addition, and that of paris with the first.
+    pass(&mut paris, &mut tokyo);
+    for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
+        let mut merged = copy_of(one);
+        merged.merge(other.snapshot()).unwrap();
+        assert_eq!(call(&mut merged, "PFADD p new"), Reply::Integer(0));
+    }
+}

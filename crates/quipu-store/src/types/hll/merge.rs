@@ -22,9 +22,13 @@ impl Shares {
 impl Share {
     /// Returns what remains after the removals of a store that knows at most as many additions of this share.
     fn merged(&self, other: &Shares, known: &Known) -> Option<Self> {
-        let is_same =
-            |same: &&Self| (same.last.incarnation(), same.first) == (self.last.incarnation(), self.first);
-        match other.0.iter().find(is_same) {
+        // After a flush, a share begins with the first addition that the flush had not seen.
+        let overlaps = |same: &&Self| {
+            same.last.incarnation() == self.last.incarnation()
+                && same.first <= self.last.number()
+                && self.first <= same.last.number()
+        };
+        match other.0.iter().find(overlaps) {
             Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
             None => (!known.has(self.last)).then(|| self.clone()),
         }
