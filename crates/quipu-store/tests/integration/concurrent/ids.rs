@@ -1,6 +1,6 @@
 //! Increments of counters that have ids.
 
-use quipu_store::{Database, FORMAT, Replies, Reply, Store, execute};
+use quipu_store::{Database, FORMAT, Replies, Reply, execute};
 
 use super::{Sites, show};
 

@@ -1,6 +1,6 @@
 //! Lists.
 
-use quipu_store::{Database, FORMAT, Receipt, Replies, Reply, Store, execute};
+use quipu_store::{Database, FORMAT, Receipt, Replies, Reply, execute};
 
 use super::{Sites, lines, show};
 
