@@ -57,7 +57,7 @@ impl Server {
         let uses_time = || match command.name() {
             "ping" | "echo" => false,
             "exec" | "time" => true,
-            _ => command.of_store().is_some() || command.may_write(),
+            _ => command.of_store().is_some() || command.spec().writes,
         };
         self.site.is_clock_unverified() && !self.site.is_loading() && uses_time()
     }

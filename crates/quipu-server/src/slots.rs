@@ -34,7 +34,7 @@ impl Range {
 
     /// Returns true if all keys of a command belong to the range.
     pub(crate) fn holds(self, command: Known, args: &[&[u8]]) -> bool {
-        command.keys(args).into_iter().all(|key| self.of_slot(slot(key)) == self)
+        command.spec().keys_of(args).into_iter().all(|key| self.of_slot(slot(key)) == self)
     }
 
     /// Returns the range that a slot belongs to.

@@ -79,7 +79,7 @@ impl Task {
         #[cfg(test)]
         crate::requests::tests::count_work();
         let [args] = &self.commands[..] else { return None };
-        Command::find(args.first()?).filter(|command| command.can_wait() && self.watched.is_none())
+        Command::find(args).filter(|command| command.can_wait() && self.watched.is_none())
     }
 
     /// Returns the number of pieces that the only command takes from a stock.

@@ -142,7 +142,7 @@ pub(crate) fn error(text: &str) -> Vec<u8> {
 /// Returns true if the reply of a call may be the only snapshot of something. Such a reply is no larger than the call's keys, or has the
 /// limit of scripts.
 fn hands_out(args: &[&[u8]]) -> bool {
-    let Some(command) = args.first().and_then(|name| Command::find(name)) else { return false };
+    let Some(command) = Command::find(args) else { return false };
     match command.name {
         "getdel" | "getset" | "lmove" | "blmove" => true,
         "set" => args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get")),
@@ -230,15 +230,14 @@ impl Client<'_> {
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { limit });
         if !reply.within(limit, |reply| self.execute(args, reply)) {
             self.is_full = true;
-            let writes =
-                args.first().and_then(|name| Command::find(name)).is_none_or(|command| command.writes);
+            let writes = Command::find(args).is_none_or(|command| command.writes);
             reply.error(if writes { RAN_TOO_LARGE } else { TOO_LARGE });
         }
     }
 
     /// Returns false if a command needs memory, and the earlier ones have taken far more than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
-        let grows = || args.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
+        let grows = || Command::find(args).is_some_and(|command| command.grows);
         let allocated = self.site.guard.as_ref().and_then(|guard| guard.gauges().allocated);
         let Some(allocated) = allocated.filter(|_| grows()).map(|allocated| allocated()) else { return true };
         let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
@@ -248,7 +247,7 @@ impl Client<'_> {
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        match args.first().and_then(|name| Command::find(name)) {
+        match Command::find(args) {
             Some(command) if command.is_script() && command.takes(args.len()) => {
                 match self.site.store.begin_script(command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
@@ -287,7 +286,7 @@ impl Caller for Client<'_> {
     }
 
     fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
-        if self.site.refusal(command.call_grows(args) && !self.site.store.allows_oom()).is_some() {
+        if self.site.refusal(command.grows && !self.site.store.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Some(problem) = self.refusal(args) {

@@ -3,7 +3,7 @@
 //!
 //! Imports: `command`, `database`, `keyspace`, `store`, `types`.
 
-use crate::command::Command;
+use crate::command::{Blocking, CommandSpec};
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::store::Store;
@@ -36,7 +36,7 @@ impl Wanted {
     pub fn of(
         store: &Store,
         database: Database,
-        command: &Command,
+        command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> Vec<(Vec<u8>, Self)> {
         let what = match (command.pieces(arguments), command.reading(arguments)) {
@@ -49,7 +49,7 @@ impl Wanted {
                     .filter_map(|(name, id)| Some((place_after(store, &name, id).ok()?, name)));
                 return places.map(|(place, name)| (name, Self(What::Entries(place)))).collect();
             }
-            _ if command.name.starts_with("bz") => What::Member,
+            _ if command.blocking == Some(Blocking::SortedSet) => What::Member,
             _ => What::Element,
         };
         let names = command.sources(arguments).map(|at| database.name_of(arguments[at]).into_owned());
@@ -89,7 +89,7 @@ impl Wanted {
 pub fn with_places(
     store: &Store,
     database: Database,
-    command: &Command,
+    command: &CommandSpec,
     arguments: &[&[u8]],
 ) -> Option<Vec<Vec<u8>>> {
     let reading = command.reading(arguments).filter(|reading| reading.group.is_none())?;

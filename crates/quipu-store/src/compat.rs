@@ -12,7 +12,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::blocking::Wanted;
 use crate::collections::LazyFree;
-use crate::command::Command;
+use crate::command::CommandSpec;
 use crate::database::Database;
 use crate::frame::Frame;
 use crate::protocol::Output;
@@ -26,7 +26,7 @@ use crate::types::stock::Stock;
 
 impl Store {
     pub fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        Command::find(args.first()?).map(|_| true)
+        CommandSpec::find(args).map(|_| true)
     }
 
     pub fn find_cells<'a>(&mut self, args: impl Iterator<Item = [&'a [u8]; 2]> + Clone) {
@@ -289,7 +289,7 @@ impl Store {
         self.libraries().code_of(name)
     }
 
-    pub fn begin_script(&mut self, command: &Command, arguments: &[&[u8]]) -> Result<Script, String> {
+    pub fn begin_script(&mut self, command: &CommandSpec, arguments: &[&[u8]]) -> Result<Script, String> {
         Script::begin(self, command, arguments)
     }
 
@@ -301,7 +301,7 @@ impl Store {
         Script::forget_all(self)
     }
 
-    pub fn refuses_cluster(&self, command: &Command, script: &[u8]) -> bool {
+    pub fn refuses_cluster(&self, command: &CommandSpec, script: &[u8]) -> bool {
         Script::refuses_cluster(self, command, script)
     }
 
@@ -341,7 +341,7 @@ impl Store {
         crate::execute(self, self.selected, args, out)
     }
 
-    pub fn run(&mut self, command: &Command, arguments: &[&[u8]], out: &mut dyn Output) {
+    pub fn run(&mut self, command: &CommandSpec, arguments: &[&[u8]], out: &mut dyn Output) {
         crate::run(self, self.selected, command, arguments, out)
     }
 
@@ -353,11 +353,11 @@ impl Store {
         crate::translate(self, self.selected, args)
     }
 
-    pub fn wanted(&self, command: &Command, arguments: &[&[u8]]) -> Vec<(Vec<u8>, Wanted)> {
+    pub fn wanted(&self, command: &CommandSpec, arguments: &[&[u8]]) -> Vec<(Vec<u8>, Wanted)> {
         Wanted::of(self, self.selected, command, arguments)
     }
 
-    pub fn with_places(&self, command: &Command, arguments: &[&[u8]]) -> Option<Vec<Vec<u8>>> {
+    pub fn with_places(&self, command: &CommandSpec, arguments: &[&[u8]]) -> Option<Vec<Vec<u8>>> {
         crate::with_places(self, self.selected, command, arguments)
     }
 
@@ -374,7 +374,7 @@ impl Store {
         self.selected.name_of(key)
     }
 
-    pub fn count_lookups(&mut self, command: &Command, arguments: &[&[u8]]) {
+    pub fn count_lookups(&mut self, command: &CommandSpec, arguments: &[&[u8]]) {
         command.count_lookups(self, self.selected, arguments)
     }
 
@@ -395,7 +395,7 @@ impl Store {
     }
 }
 
-impl Command {
+impl CommandSpec {
     pub fn runs_at_home(&self, store: &Store, arguments: &[&[u8]]) -> bool {
         self.needs_home(store, store.selected, arguments)
     }

@@ -2,7 +2,7 @@
 //!
 //! Imports: `command`, `database`, `protocol`, `script`, `store`.
 
-use crate::command::Command;
+use crate::command::{Command, CommandSpec};
 use crate::database::Database;
 use crate::protocol::{Failure, Output};
 use crate::script::{DirectCaller, Script};
@@ -13,18 +13,18 @@ use crate::store::Store;
 /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
 pub fn execute(store: &mut Store, database: Database, args: &[&[u8]], out: &mut dyn Output) {
     let Some((name, arguments)) = args.split_first() else { return };
-    match Command::find(name) {
+    match Command::find(args) {
         None => out.error(&Failure::unknown_command(name, arguments).to_string()),
         Some(command) => run(store, database, command, arguments, out),
     }
 }
 
-/// Executes a command that [`Command::find`] returned. A script runs to its end.
+/// Executes a command that [`CommandSpec::find`] returned. A script runs to its end.
 #[inline]
 pub fn run(
     store: &mut Store,
     database: Database,
-    command: &Command,
+    command: &CommandSpec,
     arguments: &[&[u8]],
     out: &mut dyn Output,
 ) {
@@ -38,7 +38,7 @@ pub fn run(
 fn run_script(
     store: &mut Store,
     database: Database,
-    command: &Command,
+    command: &CommandSpec,
     arguments: &[&[u8]],
     out: &mut dyn Output,
 ) {

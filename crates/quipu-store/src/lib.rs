@@ -95,7 +95,10 @@ mod varint;
 
 pub use blocking::{Wanted, with_places};
 pub use collections::LazyFree;
-pub use command::{COMMANDS, Command, takes, wrong_number};
+pub use command::{
+    Blocking, COMMANDS, Channels, Command, CommandSpec, CommandTable, Event, Group, Section, Shards,
+};
+pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, is_small};
 pub use execute::{execute, run};
@@ -108,7 +111,7 @@ pub use protocol::{Output, Recording, Replies, Reply, fits, play};
 pub use replay::{Call, FIELD_TTLS, PRODUCER_IDS, Translation, replay, split_by_key, translate};
 pub use revisions::{Revisions, apply_revisions, set_shared};
 pub use script::{Caller, DirectCaller, Gauges, Script, run_function_command};
-pub use store::scripts::{Hash, Libraries, ScriptLog, Scripts};
+pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
     Answers, Cursor, Eviction, EvictionOrder, Forced, Homes, LoadedSnapshot, Lookups, Outbox, Peers, Policy,
     Receipt, Recent, Replay, Stale, Store, Tracking, Ttl, Watches,

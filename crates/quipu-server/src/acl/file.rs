@@ -6,14 +6,14 @@ use std::path::Path;
 
 use quipu_store::{RESERVED, Replies, Reply};
 
-use super::{User, Users, user};
+use super::{Catalog, User, Users, user};
 use crate::server::Server;
 
 /// The field of the reserved key with the hash of the file that was read or written last, at any site.
 const FIELD: &[u8] = b"\0aclfile";
 
 /// Reads the lines of a file. Returns all errors as one text.
-fn parse(name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
+fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
     let (mut users, mut problems) = (BTreeMap::new(), Vec::new());
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
@@ -22,7 +22,7 @@ fn parse(name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
                 .push(format!("{name}:{number} should start with user keyword followed by the username. "));
             continue;
         };
-        let mut new = User::new();
+        let mut new = User::new(catalog);
         if let Err(problem) = new.apply_all(rules) {
             problems.push(format!("{name}:{number}: {problem}. "));
         }
@@ -33,11 +33,11 @@ fn parse(name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
     if problems.is_empty() { Ok(users) } else { Err(problems.concat()) }
 }
 
-fn read(path: &Path) -> Result<(String, BTreeMap<String, User>), String> {
+fn read(catalog: &'static Catalog, path: &Path) -> Result<(String, BTreeMap<String, User>), String> {
     let name = path.display().to_string();
     let text = std::fs::read_to_string(path)
         .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
-    let users = parse(&name, &text)?;
+    let users = parse(catalog, &name, &text)?;
     Ok((text, users))
 }
 
@@ -54,7 +54,7 @@ impl Server {
     /// its cluster.
     pub(crate) fn load_new_users(&mut self) -> Result<(), String> {
         let Some(path) = self.config.acl_file.clone() else { return Ok(()) };
-        let (text, _) = read(&path)?;
+        let (text, _) = read(self.acl.catalog(), &path)?;
         if self.site.is_loading() || self.site.only_reads() {
             return Ok(());
         }
@@ -66,7 +66,7 @@ impl Server {
 
     /// Replaces all users by those of the file.
     pub(crate) fn load_users(&mut self, path: &Path) -> Result<(), String> {
-        let (text, users) = read(path)?;
+        let (text, users) = read(self.acl.catalog(), path)?;
         let before = std::sync::Arc::clone(&self.acl.users);
         let removed =
             before.iter().filter(|(name, _)| !users.contains_key(*name)).map(|(name, _)| (&**name, None));
@@ -99,12 +99,14 @@ impl Server {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::commands::catalog;
 
     #[test]
     fn a_file_is_read_whole_or_not_at_all() {
-        let users = parse("f", "user alice on nopass ~* +@all\n\nuser default off\r\n").unwrap();
+        let users = parse(catalog(), "f", "user alice on nopass ~* +@all\n\nuser default off\r\n").unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
-        let problems = parse("f", "user a on\nalice on\nuser a off\nuser b +nothing").unwrap_err();
+        let problems =
+            parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing").err().unwrap();
         for part in [
             "f:2 should start",
             "Duplicate user 'a' found on line 3",

@@ -3,10 +3,10 @@
 //! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the fields when they change.
 //! Of the user `default`, a site adds its own password (`--requirepass`).
 
+mod catalog;
 mod file;
 mod log;
 mod selector;
-mod table;
 mod user;
 
 use std::collections::BTreeMap;
@@ -14,16 +14,16 @@ use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
-use quipu_store::{Gauges, RESERVED, Replies, Reply, lean};
+use quipu_store::{CommandSpec, Gauges, RESERVED, Replies, Reply, lean};
 
 use crate::client::commands::Known;
 use crate::cluster::{IN_SCRIPT, Range};
 use crate::config::Config;
 use crate::server::{Client, Server};
+pub(crate) use catalog::Catalog;
 pub(crate) use log::Log;
-use selector::Call;
+use selector::Attempt;
 pub(crate) use selector::Denial;
-pub(crate) use table::{CATEGORIES, categories_of, category, table};
 pub(crate) use user::User;
 
 /// The fields of the reserved key that have users begin with this.
@@ -36,8 +36,10 @@ const FORMAT: u8 = 5;
 pub(crate) const DEFAULT: &str = "default";
 
 /// The users of a site.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Users(BTreeMap<String, User>);
+pub(crate) struct Users {
+    catalog: &'static Catalog,
+    by_name: BTreeMap<String, User>,
+}
 
 /// The rules for scripts that a home runs for clients of other sites.
 struct Rules {
@@ -50,7 +52,6 @@ struct Rules {
 }
 
 /// The state of a site's users.
-#[derive(Default)]
 pub(crate) struct Acl {
     pub(crate) users: Arc<Users>,
     /// True if some user may not do everything, so that commands must be checked.
@@ -58,6 +59,18 @@ pub(crate) struct Acl {
     pub(crate) log: Log,
     /// The incarnation of the store and its number of changes when the users were read.
     read: Option<(ReplicaId, u64)>,
+}
+
+impl Acl {
+    /// Returns the state before the users are read.
+    pub(crate) fn new(catalog: &'static Catalog) -> Self {
+        let users = Arc::new(Users { catalog, by_name: BTreeMap::new() });
+        Self { users, is_on: false, log: Log::default(), read: None }
+    }
+
+    pub(crate) fn catalog(&self) -> &'static Catalog {
+        self.users.catalog
+    }
 }
 
 /// The occasion on which a command is checked.
@@ -73,8 +86,8 @@ pub(crate) enum Occasion {
 
 impl Users {
     /// Returns the users of a site: those that are stored, and `default`.
-    fn new(mut stored: BTreeMap<String, User>, config: &Config) -> Self {
-        let default = stored.entry(DEFAULT.to_owned()).or_insert_with(User::unlimited);
+    fn new(catalog: &'static Catalog, mut stored: BTreeMap<String, User>, config: &Config) -> Self {
+        let default = stored.entry(DEFAULT.to_owned()).or_insert_with(|| User::unlimited(catalog));
         if default.needs_no_password {
             let passwords = [&config.password, &config.earlier.password].into_iter().flatten();
             default.passwords = passwords.map(|password| user::hash(password.as_bytes())).collect();
@@ -82,15 +95,15 @@ impl Users {
             // Nobody gets in without a password if other machines can reach the server.
             default.is_on &= !default.needs_no_password || config.is_local();
         }
-        Self(stored)
+        Self { catalog, by_name: stored }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&User> {
-        self.0.get(name)
+        self.by_name.get(name)
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (&String, &User)> {
-        self.0.iter()
+        self.by_name.iter()
     }
 
     /// Returns true if new clients need no password.
@@ -108,43 +121,39 @@ impl Users {
     pub(crate) fn denial(
         &self,
         user: &str,
-        command: Known,
-        args: &[&[u8]],
+        spec: &CommandSpec,
+        call: &[&[u8]],
     ) -> Option<(Denial, &'static str)> {
-        let place = table::place_of(command, args);
-        let name = table()[place].name;
-        let Some(user) = self.get(user) else { return Some((Denial::Command, name)) };
-        if user.is_unlimited() {
-            return None;
-        }
-        let channels = match name {
-            "publish" | "quipu.relay" => 1..args.len().min(2),
-            "subscribe" | "psubscribe" => 1..args.len(),
-            _ => 0..0,
+        let place = self.catalog.place_of(spec, call);
+        let denial = match self.get(user) {
+            Some(user) if user.is_unlimited() => return None,
+            Some(user) => user.denial(&Attempt { spec, place, call })?,
+            None => Denial::Command,
         };
-        let keys = table::keys_of(place, command, args);
-        let call = Call { place, args, keys, channels, has_patterns: name == "psubscribe" };
-        user.denial(&call).map(|denial| (denial, name))
+        Some((denial, self.catalog.entries()[place].name))
     }
 
     /// Returns true if a user may run a command. Missing arguments count as allowed.
-    pub(crate) fn allows(&self, user: &str, command: Known, args: &[&[u8]]) -> bool {
-        self.denial(user, command, args).is_none()
+    pub(crate) fn allows(&self, user: &str, spec: &CommandSpec, call: &[&[u8]]) -> bool {
+        self.denial(user, spec, call).is_none()
     }
 
     /// Returns the option of `SORT` for which a user would have to read all keys, and may not.
-    fn denied_option(&self, user: &str, command: Known, args: &[&[u8]]) -> Option<&'static str> {
-        if !command.name().starts_with("sort") {
+    pub(crate) fn denied_option(
+        &self,
+        user: &str,
+        spec: &CommandSpec,
+        call: &[&[u8]],
+    ) -> Option<&'static str> {
+        if !spec.reads_by_pattern() {
             return None;
         }
         let is_pattern = |pair: &&[&[u8]]| pair[0].eq_ignore_ascii_case(b"get") || pair[1].contains(&b'*');
-        let option = args.get(2..)?.windows(2).filter(is_pattern).find_map(|pair| {
+        let option = call.get(2..)?.windows(2).filter(is_pattern).find_map(|pair| {
             ["BY", "GET"].into_iter().find(|option| pair[0].eq_ignore_ascii_case(option.as_bytes()))
         })?;
-        let place = table::place_of(command, args);
-        let keys = table::keys_of(place, command, args);
-        let call = Call { place, args, keys, channels: 0..0, has_patterns: false };
-        (!self.get(user)?.reads_all(&call)).then_some(option)
+        let place = self.catalog.place_of(spec, call);
+        (!self.get(user)?.reads_all(&Attempt { spec, place, call })).then_some(option)
     }
 }
 
@@ -154,13 +163,13 @@ impl Guard for Rules {
         if self.range.is_some_and(|range| !range.holds(command, args)) {
             return Some(IN_SCRIPT.to_owned());
         }
-        let (denial, _) = self.users.denial(user, command, args)?;
+        let (denial, _) = self.users.denial(user, command.spec(), args)?;
         Some(in_script(denial))
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
         let command = Known::find(args)?;
-        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, args))
+        Some(!self.is_on || user.is_empty() || self.users.allows(user, command.spec(), args))
     }
 
     fn gauges(&self) -> Gauges {
@@ -189,8 +198,8 @@ impl Server {
         occasion: Occasion,
     ) -> Option<String> {
         let user = client.user.borrow();
-        let Some((denial, name)) = self.acl.users.denial(&user, command, args) else {
-            let option = self.acl.users.denied_option(&user, command, args)?;
+        let Some((denial, name)) = self.acl.users.denial(&user, command.spec(), args) else {
+            let option = self.acl.users.denied_option(&user, command.spec(), args)?;
             return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
         };
         let (reason, object) = match denial {
@@ -267,7 +276,7 @@ impl Server {
         self.enter(self.first());
         let incarnation = self.site.store.id();
         self.acl.read = Some((incarnation, self.site.store.changes_of(RESERVED)));
-        let users = Arc::new(Users::new(self.stored_users(), &self.config));
+        let users = Arc::new(Users::new(self.acl.catalog(), self.stored_users(), &self.config));
         self.acl.is_on = users.iter().any(|(_, user)| !user.is_unlimited());
         self.acl.users = users;
         self.set_guards();
@@ -306,7 +315,7 @@ impl Server {
         let stored = parts.as_chunks::<2>().0.iter().filter_map(|pair| match pair {
             [Reply::Bulk(name), Reply::Bulk(rules)] => {
                 let name = std::str::from_utf8(name.strip_prefix(FIELD)?).ok()?;
-                let mut user = User::new();
+                let mut user = User::new(self.acl.catalog());
                 let rules = std::str::from_utf8(rules).ok()?;
                 // A later release can have rules that this one does not know. Such a user may do nothing here.
                 let _ = user.apply_all(&rules.split(' ').collect::<Vec<_>>());

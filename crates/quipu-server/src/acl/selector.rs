@@ -2,20 +2,28 @@
 
 use std::cmp::Reverse;
 
-use super::table::{CATEGORIES, READ, WRITE, category, family, place, table};
+use quipu_store::category::{self, Categories};
+use quipu_store::key_spec::{CHANGES, EXPOSES, NOT_KEY};
+use quipu_store::{Channels, CommandSpec};
+
+use super::Catalog;
 use crate::small_map::SmallMap;
 
 /// The bit of commands that do not exist yet. Only `+@all` sets it.
 const FUTURE: usize = 511;
 
+/// The permissions for a key, as bits.
+const READ: u8 = 1;
+const WRITE: u8 = 2;
+
 const UNKNOWN: &str = "Unknown command or category name in ACL";
 const SYNTAX: &str = "Syntax error";
 
-/// A set of commands, as bits for their places in the table.
+/// A set of commands, as bits for their places in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Commands([u64; 8]);
+struct CommandSet([u64; 8]);
 
-impl Commands {
+impl CommandSet {
     const NONE: Self = Self([0; 8]);
     const ALL: Self = Self([u64::MAX; 8]);
 
@@ -24,30 +32,28 @@ impl Commands {
     }
 
     /// Adds or removes a command with its subcommands.
-    fn set(&mut self, command: usize, is_allowed: bool) {
-        for place in family(command) {
+    fn set(&mut self, catalog: &Catalog, command: usize, is_allowed: bool) {
+        for place in catalog.family(command) {
             let bit = 1 << (place % 64);
             if is_allowed { self.0[place / 64] |= bit } else { self.0[place / 64] &= !bit }
         }
     }
 
-    fn set_category(&mut self, category: usize, is_allowed: bool) {
-        let members = table().iter().enumerate().filter(|(_, entry)| entry.is_in(category));
-        members.for_each(|(place, _)| self.set(place, is_allowed));
+    fn set_category(&mut self, catalog: &Catalog, category: Categories, is_allowed: bool) {
+        catalog.places_in(category).for_each(|place| self.set(catalog, place, is_allowed));
     }
 
     /// Returns how many commands of a category are in the set, and how many are not.
-    fn count(&self, category: usize) -> (usize, usize) {
-        let members = || table().iter().enumerate().filter(|(_, entry)| entry.is_in(category));
-        let there = members().filter(|(place, _)| self.has(*place)).count();
-        (there, members().count() - there)
+    fn count(&self, catalog: &Catalog, category: Categories) -> (usize, usize) {
+        let there = catalog.places_in(category).filter(|place| self.has(*place)).count();
+        (there, catalog.places_in(category).count() - there)
     }
 }
 
 /// A set of permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selector {
-    commands: Commands,
+    commands: CommandSet,
     /// Commands that are allowed only with one of these first arguments.
     arguments: SmallMap<usize, Vec<String>>,
     /// Patterns of keys, each with the allowed access. `None` allows all keys.
@@ -65,43 +71,58 @@ pub(crate) enum Denial {
     Channel(usize),
 }
 
-/// A command that a user wants to run.
-pub(super) struct Call<'a> {
+/// A call that a user wants to make.
+pub(super) struct Attempt<'a> {
+    pub(super) spec: &'a CommandSpec,
+    /// The place of the command in the catalog.
     pub(super) place: usize,
-    pub(super) args: &'a [&'a [u8]],
-    /// Positions of keys, with the access to them.
-    pub(super) keys: Vec<(usize, u8)>,
-    /// Positions of channels.
-    pub(super) channels: std::ops::Range<usize>,
-    /// True if the channels are patterns.
-    pub(super) has_patterns: bool,
+    /// The command's name and arguments.
+    pub(super) call: &'a [&'a [u8]],
+}
+
+impl Attempt<'_> {
+    /// Returns the positions of the keys, each with the permissions that it needs.
+    fn keys(&self) -> impl Iterator<Item = (usize, u8)> {
+        let needs = |access, bits, permission| if access & bits == 0 { 0 } else { permission };
+        let keys = self.spec.accesses(&self.call[1..]).filter(|(_, access)| access & NOT_KEY == 0);
+        keys.map(move |(at, access)| (at + 1, needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE)))
+    }
+
+    /// Returns the positions of the channels.
+    fn channels(&self) -> std::ops::Range<usize> {
+        match self.spec.channels {
+            None => 0..0,
+            Some(Channels::First) => 1..self.call.len().min(2),
+            Some(Channels::All | Channels::Patterns) => 1..self.call.len(),
+        }
+    }
 }
 
 impl Selector {
     /// Allows nothing.
     pub(super) fn none() -> Self {
-        let (keys, channels) = (Some(Vec::new()), Some(Vec::new()));
-        Self { commands: Commands::NONE, arguments: SmallMap::new(), keys, channels }
+        Self { commands: CommandSet::NONE, keys: Some(Vec::new()), channels: Some(Vec::new()), ..Self::all() }
     }
 
     /// Allows everything.
     pub(super) const fn all() -> Self {
-        Self { commands: Commands::ALL, arguments: SmallMap::new(), keys: None, channels: None }
+        Self { commands: CommandSet::ALL, arguments: SmallMap::new(), keys: None, channels: None }
     }
 
     /// Returns the reason for which a command is not allowed.
-    pub(super) fn denial(&self, call: &Call<'_>) -> Option<Denial> {
-        let first = call.args.get(1).copied().unwrap_or_default();
+    pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
+        let Attempt { spec, place, call } = attempt;
+        let first = call.get(1).copied().unwrap_or_default();
         let fits = |allowed: &String| first.eq_ignore_ascii_case(allowed.as_bytes());
-        if !self.commands.has(call.place)
-            && !self.arguments.get(&call.place).is_some_and(|allowed| allowed.iter().any(fits))
+        if !self.commands.has(*place)
+            && !self.arguments.get(place).is_some_and(|allowed| allowed.iter().any(fits))
         {
             return Some(Denial::Command);
         }
-        let key = call.keys.iter().find(|(at, access)| !self.allows_key(call.args[*at], *access));
-        let is_denied = |at: &usize| !self.allows_channel(call.args[*at], call.has_patterns);
-        let channel = call.channels.clone().find(is_denied).map(Denial::Channel);
-        key.map(|(at, _)| Denial::Key(*at)).or(channel)
+        let key = attempt.keys().find(|(at, access)| !self.allows_key(call[*at], *access));
+        let is_denied =
+            |at: &usize| !self.allows_channel(call[*at], spec.channels == Some(Channels::Patterns));
+        key.map(|(at, _)| Denial::Key(at)).or_else(|| attempt.channels().find(is_denied).map(Denial::Channel))
     }
 
     fn allows_key(&self, key: &[u8], access: u8) -> bool {
@@ -126,14 +147,14 @@ impl Selector {
     }
 
     /// Changes the permissions by a rule, such as `+get`, `-@admin`, `~key:*` or `&news`.
-    pub(super) fn apply(&mut self, rule: &str) -> Result<(), &'static str> {
+    pub(super) fn apply(&mut self, catalog: &Catalog, rule: &str) -> Result<(), &'static str> {
         match rule.to_ascii_lowercase().as_str() {
             "allkeys" | "~*" => self.keys = None,
             "resetkeys" => self.keys = Some(Vec::new()),
             "allchannels" | "&*" => self.channels = None,
             "resetchannels" => self.channels = Some(Vec::new()),
-            "allcommands" | "+@all" => (self.commands, self.arguments) = (Commands::ALL, SmallMap::new()),
-            "nocommands" | "-@all" => (self.commands, self.arguments) = (Commands::NONE, SmallMap::new()),
+            "allcommands" | "+@all" => self.reset_commands(CommandSet::ALL),
+            "nocommands" | "-@all" => self.reset_commands(CommandSet::NONE),
             _ => match rule.split_at_checked(1) {
                 Some(("~", pattern)) => self.add_key(pattern, READ | WRITE)?,
                 Some(("%", rest)) => {
@@ -147,11 +168,16 @@ impl Selector {
                     self.add_key(pattern, access)?;
                 }
                 Some(("&", pattern)) => self.add_channel(pattern)?,
-                Some((sign @ ("+" | "-"), name)) => self.change(name, sign == "+")?,
+                Some((sign @ ("+" | "-"), name)) => self.change(catalog, name, sign == "+")?,
                 _ => return Err(SYNTAX),
             },
         }
         Ok(())
+    }
+
+    fn reset_commands(&mut self, commands: CommandSet) {
+        self.commands = commands;
+        self.arguments = SmallMap::new();
     }
 
     fn add_key(&mut self, pattern: &str, access: u8) -> Result<(), &'static str> {
@@ -180,21 +206,21 @@ impl Selector {
     }
 
     /// Allows or forbids a command, a subcommand, or a category after `@`.
-    fn change(&mut self, name: &str, is_allowed: bool) -> Result<(), &'static str> {
+    fn change(&mut self, catalog: &Catalog, name: &str, is_allowed: bool) -> Result<(), &'static str> {
         if let Some(name) = name.strip_prefix('@') {
-            self.commands.set_category(category(name).ok_or(UNKNOWN)?, is_allowed);
-        } else if let Some(place) = place(name) {
-            self.commands.set(place, is_allowed);
-            family(place).for_each(|place| _ = self.arguments.remove(&place));
+            self.commands.set_category(catalog, category::find(name).ok_or(UNKNOWN)?, is_allowed);
+        } else if let Some(place) = catalog.place(name.as_bytes()) {
+            self.commands.set(catalog, place, is_allowed);
+            catalog.family(place).for_each(|place| _ = self.arguments.remove(&place));
         } else {
             let (command, argument) = name.rsplit_once('|').filter(|_| is_allowed).ok_or(UNKNOWN)?;
-            let command = place(command).ok_or(UNKNOWN)?;
-            match &table()[command] {
+            let command = catalog.place(command.as_bytes()).ok_or(UNKNOWN)?;
+            match &catalog.entries()[command] {
                 entry if entry.name.contains('|') => {
                     return Err("Allowing first-arg of a subcommand is not supported");
                 }
                 _ if argument.is_empty() => return Err(SYNTAX),
-                entry if entry.has_subcommands => return Err(UNKNOWN),
+                entry if entry.is_container() => return Err(UNKNOWN),
                 _ => {
                     let arguments = self.arguments.get_or_insert_with(command, Vec::new);
                     if arguments.iter().all(|known| !known.eq_ignore_ascii_case(argument)) {
@@ -207,37 +233,38 @@ impl Selector {
     }
 
     /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the categories that fit best.
-    pub(super) fn shown_commands(&self) -> String {
+    pub(super) fn shown_commands(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
         let (all, sign) = if has_future { ("+@all", '-') } else { ("-@all", '+') };
-        let mut args = vec![all.to_owned()];
-        let mut shown = if has_future { Commands::ALL } else { Commands::NONE };
-        let (mut rest, mut left) = (self.commands.clone(), (0..CATEGORIES.len()).collect::<Vec<_>>());
-        let best = |rest: &Commands, left: &[usize]| {
+        let mut rules = vec![all.to_owned()];
+        let mut shown = if has_future { CommandSet::ALL } else { CommandSet::NONE };
+        let mut rest = self.commands.clone();
+        let mut left: Vec<usize> = (0..category::NAMES.len()).collect();
+        let best = |rest: &CommandSet, left: &[usize]| {
             let fitting = left.iter().filter_map(|category| {
-                let (there, missing) = rest.count(*category);
+                let (there, missing) = rest.count(catalog, 1 << category);
                 let (same, other) = if has_future { (missing, there) } else { (there, missing) };
                 (same > other).then_some((other, Reverse(same), *category))
             });
             fitting.min().map(|(.., category)| category)
         };
         while let Some(category) = best(&rest, &left) {
-            shown.set_category(category, !has_future);
-            rest.set_category(category, has_future);
+            shown.set_category(catalog, 1 << category, !has_future);
+            rest.set_category(catalog, 1 << category, has_future);
             left.retain(|other| *other != category);
-            args.push(format!("{sign}@{}", CATEGORIES[category]));
+            rules.push(format!("{sign}@{}", category::NAMES[category]));
         }
-        for (place, entry) in table().iter().enumerate() {
+        for (place, entry) in catalog.entries().iter().enumerate() {
             let is_allowed = self.commands.has(place);
             if is_allowed != shown.has(place) {
-                shown.set(place, is_allowed);
-                args.push(format!("{}{}", if is_allowed { '+' } else { '-' }, entry.name));
+                shown.set(catalog, place, is_allowed);
+                rules.push(format!("{}{}", if is_allowed { '+' } else { '-' }, entry.name));
             }
             for argument in self.arguments.get(&place).into_iter().flatten().filter(|_| !is_allowed) {
-                args.push(format!("+{}|{argument}", entry.name));
+                rules.push(format!("+{}|{argument}", entry.name));
             }
         }
-        args.join(" ")
+        rules.join(" ")
     }
 
     pub(super) fn shown_keys(&self) -> String {
@@ -260,9 +287,9 @@ impl Selector {
     }
 
     /// Returns the rules that make this selector from an empty one.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn shown(&self, catalog: &Catalog) -> String {
         let reset = if self.channels.is_some() { "resetchannels" } else { "" };
-        let parts = [&self.shown_keys(), reset, &self.shown_channels(), &self.shown_commands()];
+        let parts = [&self.shown_keys(), reset, &self.shown_channels(), &self.shown_commands(catalog)];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
     }
 }

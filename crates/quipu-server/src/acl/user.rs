@@ -2,15 +2,18 @@
 
 use sha2::{Digest, Sha256};
 
-use super::selector::{Call, Denial, Selector};
+use super::Catalog;
+use super::selector::{Attempt, Denial, Selector};
 use crate::net::resp::hex;
 
 const WRONG_HASH: &str =
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
 
 /// A user, described by rules as in Redis.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct User {
+    /// The commands that the rules refer to.
+    catalog: &'static Catalog,
     pub(super) is_on: bool,
     /// True if any password is right.
     pub(super) needs_no_password: bool,
@@ -34,14 +37,21 @@ fn checked(hash: &str) -> Result<String, &'static str> {
 
 impl User {
     /// Returns a new user, who may do nothing.
-    pub(crate) fn new() -> Self {
-        let (is_on, needs_no_password, payload) = (false, false, None);
-        Self { is_on, needs_no_password, payload, passwords: Vec::new(), selectors: vec![Selector::none()] }
+    pub(crate) fn new(catalog: &'static Catalog) -> Self {
+        let selectors = vec![Selector::none()];
+        Self {
+            catalog,
+            is_on: false,
+            needs_no_password: false,
+            payload: None,
+            passwords: Vec::new(),
+            selectors,
+        }
     }
 
     /// Returns the user `default` as it is before anybody changes it.
-    pub(super) fn unlimited() -> Self {
-        Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new() }
+    pub(super) fn unlimited(catalog: &'static Catalog) -> Self {
+        Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new(catalog) }
     }
 
     /// Returns true if nothing is forbidden.
@@ -57,17 +67,17 @@ impl User {
     }
 
     /// Returns the reason for which a command is not allowed.
-    pub(super) fn denial(&self, call: &Call<'_>) -> Option<Denial> {
+    pub(super) fn denial(&self, attempt: &Attempt<'_>) -> Option<Denial> {
         let mut worst = None;
         for selector in &self.selectors {
-            worst = worst.max(Some(selector.denial(call)?));
+            worst = worst.max(Some(selector.denial(attempt)?));
         }
         worst
     }
 
     /// Returns true if a selector allows the command, and to read all keys.
-    pub(super) fn reads_all(&self, call: &Call<'_>) -> bool {
-        self.selectors.iter().any(|selector| selector.reads_all() && selector.denial(call).is_none())
+    pub(super) fn reads_all(&self, attempt: &Attempt<'_>) -> bool {
+        self.selectors.iter().any(|selector| selector.reads_all() && selector.denial(attempt).is_none())
     }
 
     /// Changes the user by all rules or none. Returns the text of the error.
@@ -89,10 +99,12 @@ impl User {
             "off" => self.is_on = false,
             "skip-sanitize-payload" => self.payload = Some("skip-sanitize-payload"),
             "sanitize-payload" => self.payload = Some("sanitize-payload"),
-            "nopass" => (self.needs_no_password, self.passwords) = (true, Vec::new()),
-            "resetpass" => (self.needs_no_password, self.passwords) = (false, Vec::new()),
+            reset @ ("nopass" | "resetpass") => {
+                self.needs_no_password = reset == "nopass";
+                self.passwords.clear();
+            }
             "clearselectors" => self.selectors.truncate(1),
-            "reset" => *self = Self { payload: Some("sanitize-payload"), ..Self::new() },
+            "reset" => *self = Self { payload: Some("sanitize-payload"), ..Self::new(self.catalog) },
             _ => match rule.split_at_checked(1) {
                 Some((">", password)) => self.add_password(hash(password.as_bytes())),
                 Some(("#", hash)) => self.add_password(checked(hash)?),
@@ -101,10 +113,10 @@ impl User {
                 Some(("(", rules)) if rules.ends_with(')') => {
                     let mut selector = Selector::none();
                     let rules = rules[..rules.len() - 1].split_ascii_whitespace();
-                    rules.into_iter().try_for_each(|rule| selector.apply(rule))?;
+                    rules.into_iter().try_for_each(|rule| selector.apply(self.catalog, rule))?;
                     self.selectors.push(selector);
                 }
-                _ => self.selectors[0].apply(rule)?,
+                _ => self.selectors[0].apply(self.catalog, rule)?,
             },
         }
         Ok(())
@@ -139,7 +151,7 @@ impl User {
     pub(crate) fn permissions(&self) -> impl ExactSizeIterator<Item = [(&'static str, String); 3]> {
         self.selectors.iter().map(|selector| {
             [
-                ("commands", selector.shown_commands()),
+                ("commands", selector.shown_commands(self.catalog)),
                 ("keys", selector.shown_keys()),
                 ("channels", selector.shown_channels()),
             ]
@@ -153,11 +165,12 @@ impl User {
 
     /// Returns the rules that make this user from a new one.
     pub(super) fn shown(&self) -> String {
-        let mut args: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
-        args.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
-        args.push(self.selectors[0].shown());
-        args.extend(self.selectors[1..].iter().map(|selector| format!("({})", selector.shown())));
-        args.join(" ")
+        let mut rules: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
+        rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
+        rules.push(self.selectors[0].shown(self.catalog));
+        rules
+            .extend(self.selectors[1..].iter().map(|selector| format!("({})", selector.shown(self.catalog))));
+        rules.join(" ")
     }
 }
 
@@ -184,9 +197,10 @@ fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::commands::catalog;
 
     fn user(rules: &str) -> User {
-        let mut user = User::new();
+        let mut user = User::new(catalog());
         user.apply_all(&rules.split(' ').collect::<Vec<_>>()).unwrap();
         user
     }
@@ -204,11 +218,12 @@ mod tests {
             ("(~a +get )", "off resetchannels -@all (~a resetchannels -@all +get)"),
         ] {
             assert_eq!(user(rules).shown(), shown);
-            assert_eq!(user(shown), user(rules));
+            assert_eq!(user(shown).selectors, user(rules).selectors);
+            assert_eq!(user(shown).shown(), shown);
         }
-        for category in super::super::table::CATEGORIES {
+        for category in quipu_store::category::NAMES {
             for rules in [format!("+@all -@{category}"), format!("-@all +@{category}")] {
-                assert_eq!(user(&rules).selectors[0].shown_commands(), rules);
+                assert_eq!(user(&rules).selectors[0].shown_commands(catalog()), rules);
             }
         }
     }
@@ -229,9 +244,9 @@ mod tests {
             ("#12", &format!("Error in ACL SETUSER modifier '#12': {WRONG_HASH}")),
             ("on (~a", "Unmatched parenthesis in acl selector starting at '(~a'."),
         ] {
-            let mut user = User::new();
+            let mut user = User::new(catalog());
             assert_eq!(user.apply_all(&rules.split(' ').collect::<Vec<_>>()), Err(problem.to_owned()));
-            assert_eq!(user, User::new());
+            assert_eq!(user.shown(), "off resetchannels -@all");
         }
     }
 }

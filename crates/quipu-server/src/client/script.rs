@@ -64,7 +64,9 @@ impl Server {
     /// Returns what a client must do with a command while a script is paused: nothing special, wait, or reply with an
     /// error.
     pub(crate) fn hold(&self, command: Known) -> Option<Result<After, &'static str>> {
-        let script = self.script.as_ref().filter(|_| !command.is_beside_scripts())?;
+        let script = self.script.as_ref().filter(|_| {
+            !command.spec().has(quipu_store::flag::ALLOW_BUSY | quipu_store::flag::BESIDE_SCRIPTS)
+        })?;
         let is_patient = script.since.elapsed() < Duration::from_millis(self.timeout);
         Some(if is_patient { Ok(After::Retry) } else { Err(script.busy()) })
     }
@@ -169,7 +171,7 @@ impl Caller for Client<'_> {
         if server.own_range().is_some_and(|range| !range.holds(Known::Store(command), args)) {
             return out.error(IN_SCRIPT);
         }
-        let grows = command.call_grows(args) && !server.site.store.allows_oom();
+        let grows = command.grows && !server.site.store.allows_oom();
         if let Some(problem) = server.refusal(command.writes, grows) {
             return out.error(&problem);
         }
@@ -203,7 +205,8 @@ impl Caller for Client<'_> {
         let (command, acl) = (Known::find(args)?, &self.server.acl);
         let client = self.server.clients.get(&self.id);
         Some(
-            !acl.is_on || client.is_some_and(|client| acl.users.allows(&client.user.borrow(), command, args)),
+            !acl.is_on
+                || client.is_some_and(|client| acl.users.allows(&client.user.borrow(), command.spec(), args)),
         )
     }
 

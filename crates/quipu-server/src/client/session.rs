@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use quipu_site::{Task, Wal};
-use quipu_store::{Command, Output, Script, wrong_number};
+use quipu_store::{Command, Output, Script, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::acl::{DEFAULT, Occasion};
@@ -154,7 +154,7 @@ impl Session {
                 self.refuse(server, command, &problem);
             }
         } else if server.acl.is_on
-            && !command.is(commands::OPEN)
+            && !command.spec().has(flag::NO_AUTH)
             && let Some(problem) = server.deny(&self.client, command, args, Occasion::Sent)
         {
             self.refuse(server, command, &problem);
@@ -166,7 +166,7 @@ impl Session {
             || server.congestion.is_any() && server.throttles(self, command, args)
         {
             return After::Retry;
-        } else if self.transaction.is_open() && !command.is(commands::AT_ONCE) {
+        } else if self.transaction.is_open() && !command.spec().has(flag::NO_QUEUE) {
             match self.transaction.push(command, args) {
                 Ok(()) => self.out.status("QUEUED"),
                 Err(problem) => self.refuse(server, command, problem),
@@ -189,8 +189,8 @@ impl Session {
         }
         let command = Known::find(args)?;
         self.client.command.set(command.name());
-        // A command with subcommands may be one of the server next time.
-        self.last = command.of_store().filter(|command| !command.has_subcommands());
+        // A command with subcommands may have another one next time.
+        self.last = command.of_store().filter(|command| !command.has(flag::CONTAINER | flag::SUBCOMMAND));
         self.spelling.clear();
         self.spelling.extend_from_slice(args[0]);
         Some(command)
@@ -216,28 +216,23 @@ impl Session {
     #[inline(always)]
     fn check(&self, server: &Server, command: Known, args: &[&[u8]]) -> Result<(), String> {
         let name = command.name();
-        if let Some(arg) = command.unknown_subcommand(args) {
-            let arg = String::from_utf8_lossy(&arg[..arg.len().min(128)]);
-            return Err(format!("ERR unknown subcommand '{arg}'. Try {} HELP.", name.to_ascii_uppercase()));
-        }
-        if !command.takes(args.len()) {
-            return Err(wrong_number(name));
-        }
-        if !self.gets_messages && command.has_no_reply() {
+        command.spec().check(&args[1..])?;
+        if !self.gets_messages && command.spec().has(flag::NO_REPLY) {
             return Err("ERR this command has no reply over HTTP".to_owned());
         }
-        if !self.is_authorized && !command.is(commands::OPEN) {
+        if !self.is_authorized && !command.spec().has(flag::NO_AUTH) {
             return Err("NOAUTH Authentication required.".to_owned());
         }
-        if !self.out.is_resp3 && !self.subscriptions.is_empty() && !command.is(commands::SUBSCRIBED) {
+        if !self.out.is_resp3 && !self.subscriptions.is_empty() && !command.spec().has(flag::ALLOW_SUBSCRIBED)
+        {
             return Err(format!(
                 "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
             ));
         }
-        if self.transaction.is_open() && command.is(commands::ALONE) {
+        if self.transaction.is_open() && command.spec().has(flag::NO_MULTI) {
             return Err("ERR Command not allowed inside a transaction".to_owned());
         }
-        if command.has_reserved_key(args) {
+        if command.spec().has_reserved_key(args) {
             return Err("ERR this key is reserved for the server".to_owned());
         }
         if server.ranges.is_some()
@@ -250,7 +245,7 @@ impl Session {
                 None => Ok(()),
                 Some(_) => server.refusal_of_call(command, args).map_or(Ok(()), Err),
             },
-            Known::Server(_) if command.is(commands::READY) => {
+            Known::Server(_) if command.spec().has(flag::NEEDS_DATA) => {
                 server.refusal(false, false).map_or(Ok(()), Err)
             }
             Known::Server(_) => Ok(()),
@@ -281,10 +276,10 @@ impl Session {
     #[inline(always)]
     fn perform(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
         match command {
-            Known::Store(known) if known.pauses && known.is_script() => self.run_script(server, known, args),
+            Known::Store(known) if known.is_script() => self.run_script(server, known, args),
             // In a transaction, nothing waits.
             Known::Store(known)
-                if known.pauses && !self.transaction.is_running() && known.waits(&args[1..]) =>
+                if known.can_wait() && !self.transaction.is_running() && known.waits(&args[1..]) =>
             {
                 self.run_waiting(server, known, args);
             }
@@ -311,7 +306,7 @@ impl Session {
                     }
                 }
             }
-            Known::Server(known) => known.run(server, self, args),
+            Known::Server(known) => commands::run(known, server, self, args),
         }
     }
 
@@ -336,14 +331,18 @@ impl Session {
         // After RESET, the client itself is no monitor.
         // A script is shown before its commands.
         let is_script = command.of_store().is_some_and(Command::is_script);
-        if !server.monitors.is_empty() && !command.is(commands::UNSEEN) && !is_script {
+        if !server.monitors.is_empty() && !command.spec().has(flag::UNMONITORED) && !is_script {
             monitor::show(server, self, args);
         }
         if let Some(begin) = begin {
             let took = begin.elapsed();
             server.usage.time(command, took);
             let now = server.site.store.now();
-            server.latency.note(command.latency_event(), took, now);
+            server.latency.note(
+                if command.spec().is_quick() { "fast-command" } else { "command" },
+                took,
+                now,
+            );
             server.slow.note(took, now, &self.client, args);
         }
     }

@@ -41,7 +41,7 @@ impl Session {
     /// Enters the shard of a command, if this server has several.
     pub(crate) fn choose_shard(&mut self, server: &mut Server, args: &[&[u8]]) {
         let (Some(command), Some(ranges)) = (Known::find(args), &server.ranges) else { return };
-        let range = match command.keys(args).first() {
+        let range = match command.spec().keys_of(args).first() {
             Some(key) => ranges.range(0).of_slot(slot(key)).number,
             None if self.transaction.is_open() || STAYING.contains(&command.name()) => return,
             None => server.first(),
@@ -93,7 +93,7 @@ impl Server {
     /// Returns the error for a command with keys of another server, or of several slots.
     pub(crate) fn misplaced(&self, client: &Client, command: Known, args: &[&[u8]]) -> Option<String> {
         // Its argument is a prefix of keys in all ranges.
-        let keys = if command.name() == "quipu.home" { Vec::new() } else { command.keys(args) };
+        let keys = if command.name() == "quipu.home" { Vec::new() } else { command.spec().keys_of(args) };
         self.misplaced_keys(client, keys)
     }
 

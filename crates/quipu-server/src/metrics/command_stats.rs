@@ -67,7 +67,7 @@ impl CommandStats {
     pub(crate) fn count(&mut self, command: Known) -> bool {
         self.calls += 1;
         let is_next = self.calls.is_multiple_of(TIMED);
-        if !is_next && self.latest.is_some_and(|latest| latest.is_same(command)) {
+        if !is_next && self.latest.is_some_and(|latest| latest.spec().id == command.spec().id) {
             self.repeated += 1;
             return false;
         }
@@ -104,7 +104,7 @@ impl CommandStats {
 
     #[inline]
     fn of(&mut self, command: Known) -> &mut Calls {
-        let number = command.number();
+        let number = command.spec().id;
         if number >= self.commands.len() {
             self.commands.resize_with(number + 1, || None);
         }

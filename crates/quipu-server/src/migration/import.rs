@@ -334,8 +334,8 @@ impl Import {
     fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
         let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
         let command = Known::find(args);
-        let keys =
-            command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys(args));
+        let keys = command
+            .map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.spec().keys_of(args));
         let key =
             keys.get(destination(command.map_or("", Known::name), keys.len())).copied().unwrap_or_default();
         let label = || {

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use quipu_site::{Outcome, Task};
 use quipu_store::{Command, Replies, Reply, play};
 
-use crate::client::commands::keys_of;
 use crate::server::Server;
 
 /// The classes that `A` stands for, in the order in which Redis lists them.
@@ -16,10 +15,6 @@ const ALL: &str = "g$lshzxetd";
 
 /// All letters of the setting except `A`: classes, and the two forms of messages, `K` and `E`.
 const LETTERS: &str = "g$lshzxetdnKEm";
-
-/// The events of the subcommands of `XGROUP`.
-const GROUPS: [&str; 5] =
-    ["xgroup-create", "xgroup-setid", "xgroup-destroy", "xgroup-createconsumer", "xgroup-delconsumer"];
 
 /// The replies of `PEXPIRETIME` for a missing key, and for a key without an expiry.
 const MISSING: i64 = -2;
@@ -78,12 +73,12 @@ impl Server {
     fn state_before(&mut self, command: &Command, args: &[&[u8]]) -> Before {
         // The command can replace a key that has just expired.
         self.report_expired();
-        let names = keys_of(command, args).into_iter().map(|key| self.site.store.name_of(key).into_owned());
+        let names = command.keys_of(args).into_iter().map(|key| self.site.store.name_of(key).into_owned());
         let mut names: Vec<_> = names.collect();
         let mut known = BTreeSet::new();
         names.retain(|name| known.insert(name.clone()));
         let key = |(position, name): (usize, Vec<u8>)| KeyBefore {
-            event: event(command, position, args),
+            event: command.event_of(&args[1..], position),
             changes: self.site.store.watch(&name),
             was_there: self.site.store.has(&name),
             counts: self.site.store.stream_counts(&name),
@@ -91,7 +86,7 @@ impl Server {
         };
         let keeps_expiry = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"keepttl"));
         let mut keys: Vec<_> = names.into_iter().enumerate().map(key).collect();
-        if ["lmove", "rpoplpush"].contains(&without_waiting(command)) {
+        if command.moves_element() {
             // Redis reports the destination first.
             keys.reverse();
         }
@@ -141,7 +136,7 @@ impl Server {
             return;
         }
         let args: Vec<&[u8]> = task.commands[0].iter().map(|arg| &arg[..]).collect();
-        let Some(command) = Command::find(args[0]) else { return };
+        let Some(command) = Command::find(&args) else { return };
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let keys = match replies.take().pop() {
@@ -156,7 +151,7 @@ impl Server {
             let (Reply::Bulk(key), Ok(())) = (key, self.site.store.select(task.database)) else { continue };
             let name = self.site.store.name_of(&key).into_owned();
             self.site.store.select_all();
-            if let Some((class, event)) = event(command, position, &args) {
+            if let Some((class, event)) = command.event_of(&args[1..], position) {
                 self.notify(class, event, &name);
             }
             if !self.site.store.has(&name) {
@@ -212,41 +207,6 @@ impl Server {
             _ => MISSING,
         }
     }
-}
-
-/// Returns the class and name of the event that a command causes for its key at a position.
-fn event(command: &Command, position: usize, args: &[&[u8]]) -> Option<(char, &'static str)> {
-    match (without_waiting(command), position) {
-        ("rename" | "renamenx", 0) => Some(('g', "rename_from")),
-        ("smove", 0) => Some(('s', "srem")),
-        ("rpoplpush", 0) => Some(('l', "rpop")),
-        ("lmove", 0) if is(args[3], "right") => Some(('l', "rpop")),
-        ("lmove", 0) => Some(('l', "lpop")),
-        ("lmove", _) if is(args[4], "right") => Some(('l', "rpush")),
-        ("lmpop", _) if args.iter().skip(3).any(|arg| is(arg, "right")) => Some(('l', "rpop")),
-        ("xgroup", _) => {
-            GROUPS.into_iter().find(|event| is(args[1], &event["xgroup-".len()..])).map(|event| ('t', event))
-        }
-        ("zadd", _) if adds_to_a_score(args) => Some(('z', "zincr")),
-        ("zmpop", _) if args.iter().skip(3).any(|arg| is(arg, "max")) => Some(('z', "zpopmax")),
-        _ => command.event,
-    }
-}
-
-/// Returns the name of a command, or that of its relative that does not wait.
-fn without_waiting(command: &Command) -> &'static str {
-    if command.can_wait() { command.name.trim_start_matches('b') } else { command.name }
-}
-
-fn is(arg: &[u8], option: &str) -> bool {
-    arg.eq_ignore_ascii_case(option.as_bytes())
-}
-
-/// Returns true for `ZADD` with `INCR`.
-fn adds_to_a_score(args: &[&[u8]]) -> bool {
-    let is_option =
-        |arg: &&&[u8]| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| is(arg, option));
-    args.iter().skip(2).take_while(is_option).any(|arg| is(arg, "incr"))
 }
 
 #[cfg(test)]

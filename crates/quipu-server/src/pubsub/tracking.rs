@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use quipu_store::{Command, Stale};
 
-use crate::client::commands::keys_of;
 use crate::pubsub::channels::Push;
 use crate::registry::buffers::Buffer;
 use crate::server::Server;
@@ -148,7 +147,7 @@ impl Server {
             0 => MAX_BYTES,
             max_memory => (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES),
         };
-        for key in keys_of(command, args) {
+        for key in command.keys_of(args) {
             let name = store.name_of(key).into_owned();
             store.note_reader(&name, client, max, max_bytes);
         }

@@ -74,10 +74,11 @@ impl Server {
 
     /// Returns true if a command waits for the end of a pause, for the disk, for the right time, or until there is room for what it needs.
     pub(crate) fn is_paused(&mut self, session: &Session, command: Known) -> bool {
-        if self.eviction.is_behind && command.grows() || self.awaits_clock(command) {
+        if self.eviction.is_behind && command.spec().may_grow() || self.awaits_clock(command) {
             return true;
         }
-        let is_write = || command.may_write() || command.name() == "exec" && session.transaction.may_write();
+        let is_write =
+            || command.spec().writes || command.name() == "exec" && session.transaction.may_write();
         if self.is_backlogged.get() && is_write() {
             // The commit ends the backlog, or asks the disk to sync.
             self.changed.notify_one();

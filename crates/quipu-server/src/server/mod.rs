@@ -177,7 +177,7 @@ impl Server {
             config,
             port,
             ranges,
-            acl: Acl::default(),
+            acl: Acl::new(crate::client::commands::catalog()),
             keys: Certificates::default(),
             has_open_metrics: false,
             channels: Channels::default(),
@@ -339,8 +339,8 @@ impl Server {
     #[cold]
     pub(crate) fn refusal_of_call(&self, command: &Command, args: &[&[u8]]) -> Option<String> {
         // A script fails at its first write.
-        let only_asks = command.only_asks(args) || self.site.only_reads() && command.is_script();
-        self.refusal(command.writes && !only_asks, command.call_grows(args) && !only_asks)
+        let only_asks = command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
+        self.refusal(command.writes && !only_asks, command.grows && !only_asks)
     }
 
     #[cold]

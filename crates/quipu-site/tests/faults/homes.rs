@@ -229,7 +229,7 @@ impl World {
     fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let (now, since) = (self.clocks(at), self.now);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let command = Command::find(args[0]).expect("the command exists");
+        let command = Command::find(&args).expect("the command exists");
         let shown = self.listed(at, &source_of(line));
         let call = Call { line: line.to_owned(), since, shown, has_left: false };
         let site = self.site(at);

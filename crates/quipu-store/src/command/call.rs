@@ -1,13 +1,25 @@
 //! Calling the handler of a command.
 
-use super::usage::wrong_number;
-use super::{Command, Handler};
+use super::flag;
+use super::key_spec::KeyRange;
+use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
 use crate::protocol::{Arguments, Failure, Output, Result};
 use crate::store::Store;
 
-impl Command {
+/// The implementation of a command. The arguments begin after the name of the command or subcommand, and keys have their stored names.
+#[derive(Clone, Copy)]
+pub(super) enum Handler {
+    /// A function that uses only the keys among its arguments.
+    OnKeys(fn(&mut Store, Arguments<'_>, &mut dyn Output) -> Result),
+    /// A function that also finds keys by itself, in the database of its client.
+    InDatabase(fn(&mut Store, Database, Arguments<'_>, &mut dyn Output) -> Result),
+    /// No function. A container has only subcommands, and a script calls commands, so [`run`](crate::run) executes it.
+    Nothing,
+}
+
+impl CommandSpec {
     /// Executes the command, unless it runs a script, and writes the reply.
     #[inline]
     pub(crate) fn call(
@@ -17,8 +29,8 @@ impl Command {
         arguments: Arguments<'_>,
         out: &mut dyn Output,
     ) {
-        if !self.takes(arguments.len() + 1) {
-            return out.error(&wrong_number(self.name));
+        if let Err(problem) = self.check(arguments) {
+            return out.error(&problem);
         }
         let result = if database == Database::STORED {
             self.call_with_names(store, database, arguments, out)
@@ -32,20 +44,20 @@ impl Command {
             self.call_with_names(store, database, &arguments, out)
         };
         if let Err(failure) = result {
-            out.error(&failure.to_string());
+            self.write_failure(&failure, arguments, out);
         }
     }
 
     /// Counts the keys of a client's command as found or missed, if it only reads. Call this before the command.
     #[inline]
     pub fn count_lookups(&self, store: &mut Store, database: Database, arguments: &[&[u8]]) {
-        if self.writes || self.keys.0 == 0 {
+        if self.writes || self.key_range == KeyRange::NONE {
             return;
         }
         let mut count = |at: usize| {
             store.note_lookup(arguments.get(at).is_some_and(|key| store.has(&database.name_of(key))));
         };
-        if self.keys == (1, 1, 1) { count(0) } else { self.keys_in(arguments).for_each(count) }
+        if self.key_range == KeyRange::FIRST { count(0) } else { self.keys_in(arguments).for_each(count) }
     }
 
     /// Calls the handler. The keys among the arguments have their stored names.
@@ -57,12 +69,16 @@ impl Command {
         arguments: Arguments<'_>,
         out: &mut dyn Output,
     ) -> Result {
-        let result = match self.handler {
-            Handler::Keys(handle) => handle(store, arguments, out),
-            Handler::Database(handle) => handle(store, database, arguments, out),
-            Handler::Script(_) => Err(Failure::new("ERR This Redis command is not allowed from script")),
+        let rest = &arguments[self.subcommand_args()..];
+        let result = match self.handler() {
+            Handler::OnKeys(handle) => handle(store, rest, out),
+            Handler::InDatabase(handle) => handle(store, database, rest, out),
+            Handler::Nothing => Err(Failure::MISUSE),
         };
-        if store.keys.notes_uses() && !self.peeks && (!store.keys.is_no_touch() || self.name == "touch") {
+        if store.keys.notes_uses()
+            && !self.has(flag::NO_TOUCH)
+            && (!store.keys.is_no_touch() || self.has(flag::TOUCH))
+        {
             self.note_uses(&mut store.keys, arguments);
         }
         result
@@ -71,13 +87,9 @@ impl Command {
     /// Notes that the command has used its keys.
     #[cold]
     fn note_uses(&self, keys: &mut Keyspace, arguments: Arguments<'_>) {
-        if self.name == "restore" {
-            // It sets the time or the number of uses itself.
-            return;
-        }
         // Other sites receive the change that a command has made.
         let note = if self.writes { Keyspace::note_use } else { Keyspace::note_read };
-        if self.keys == (1, 1, 1) {
+        if self.key_range == KeyRange::FIRST {
             return note(keys, arguments[0]);
         }
         for at in self.keys_in(arguments) {

@@ -2,11 +2,8 @@
 
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, REMOVALS};
-use crate::protocol::{Arguments, Failure, Output, Result, Usage, is};
+use crate::protocol::{Arguments, Failure, Output, Result, is};
 use crate::store::Store;
-
-pub(crate) const HOME_USAGE: Usage<'_> =
-    Usage { name: "quipu.home", calls: &["[prefix site|NONE|REMOVE [FORCE]]"] };
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 
@@ -25,7 +22,7 @@ pub(crate) fn home(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         }
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
-        _ => return Err(HOME_USAGE.failure()),
+        _ => return Err(Failure::MISUSE),
     };
     change_home(store, prefix, site, forced)?;
     out.status("OK");

@@ -112,53 +112,54 @@ pub(crate) fn scan(
     Ok(())
 }
 
-/// `OBJECT ENCODING|REFCOUNT|IDLETIME|FREQ key`. Without a policy for full memory, the idle time is 0.
-pub(crate) fn object(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    if is(arguments[0], "help") {
-        out.lines(&[
-            "OBJECT <subcommand> <key>. Subcommands are:",
-            "ENCODING",
-            "FREQ",
-            "IDLETIME",
-            "REFCOUNT",
-        ]);
-        return Ok(());
-    }
-    let names = ["object|encoding", "object|freq", "object|idletime", "object|refcount"];
-    let name = names.into_iter().find(|name| is(arguments[0], &name["object|".len()..]));
-    let name = name.ok_or_else(|| Failure::unknown_subcommand("OBJECT", arguments[0]))?;
-    let [_, key] = arguments else { return Err(Failure::wrong_number(name)) };
-    let Some(content) = store.get(key) else {
-        out.null();
-        return Ok(());
-    };
-    match name {
-        "object|encoding" => out.bulk(content.encoding(&store.incarnations).as_bytes()),
-        "object|refcount" => out.integer(1),
-        "object|idletime" if !store.keys.counts_uses() => {
-            out.integer(i64::try_from(store.keys.idle(key) / 1000).unwrap_or(i64::MAX));
-        }
-        "object|freq" if store.keys.counts_uses() => out.integer(store.keys.frequency(key).into()),
-        "object|idletime" => return Err(Failure::NO_TIMES),
-        _ => return Err(Failure::NO_COUNTS),
+/// Replies with a property of a key, or with null if the key does not exist.
+fn inspect(
+    store: &Store,
+    key: &[u8],
+    out: &mut dyn Output,
+    property: impl FnOnce() -> Result<i64>,
+) -> Result {
+    match store.get(key) {
+        Some(_) => out.integer(property()?),
+        None => out.null(),
     }
     Ok(())
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "the signature is that of all commands")]
+pub(crate) fn object_encoding(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match store.get(arguments[0]) {
+        Some(content) => out.bulk(content.encoding(&store.incarnations).as_bytes()),
+        None => out.null(),
+    }
+    Ok(())
+}
+
+pub(crate) fn object_refcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    inspect(store, arguments[0], out, || Ok(1))
+}
+
+/// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
+pub(crate) fn object_idletime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let seconds = || i64::try_from(store.keys.idle(arguments[0]) / 1000).unwrap_or(i64::MAX);
+    inspect(store, arguments[0], out, || (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES))
+}
+
+pub(crate) fn object_freq(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let frequency = || store.keys.frequency(arguments[0]).into();
+    inspect(store, arguments[0], out, || store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS))
+}
+
 /// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
 /// `SAMPLES 0`, and in a small key, all of them count.
-pub(crate) fn memory(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    if !is(arguments[0], "usage") {
-        return Err(Failure::unknown_subcommand("MEMORY", arguments[0]));
-    }
+pub(crate) fn memory_usage(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, samples) = match arguments {
-        [_, key] => (key, ENTRIES),
-        [_, key, arg, count] if is(arg, "samples") => match usize::try_from(integer(count)?) {
+        [key] => (key, ENTRIES),
+        [key, option, count] if is(option, "samples") => match usize::try_from(integer(count)?) {
             Ok(0) => (key, usize::MAX),
             Ok(samples) => (key, samples.max(ENTRIES)),
             Err(_) => return Err(Failure::SYNTAX),
         },
-        [_] => return Err(Failure::wrong_number("memory|usage")),
         _ => return Err(Failure::SYNTAX),
     };
     let Some(content) = store.get(key) else {

@@ -23,6 +23,8 @@ impl Failure {
         Self::new("ERR numbers beyond 1.7e21 need the newest release of Quipu at every site");
     pub(crate) const OVERFLOW: Self = Self::new("ERR increment or decrement would overflow");
     pub(crate) const SYNTAX: Self = Self::new("ERR syntax error");
+    /// The arguments fit no form of the command. The reply is made from its specification.
+    pub(crate) const MISUSE: Self = Self::new("ERR wrong arguments");
     pub(crate) const NO_SUCH_KEY: Self = Self::new("ERR no such key");
     pub(crate) const TOO_LONG: Self =
         Self::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)");

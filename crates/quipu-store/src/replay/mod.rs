@@ -11,7 +11,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-use crate::command::Command;
+use crate::command::CommandSpec;
 use crate::database::{DATABASES, Database};
 use crate::execute::run;
 use crate::number::Number;
@@ -76,7 +76,7 @@ impl Call<'_> {
         let Some((name, arguments)) = args.split_first() else { return Ok(()) };
         // The arguments would make each unknown command a reason of its own.
         let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
-        let command = Command::find(name).ok_or_else(unknown)?;
+        let command = CommandSpec::find(&args).ok_or_else(unknown)?;
         store.replay.set_running(!self.is_clients);
         run(store, database, command, arguments, &mut replies);
         store.replay.set_running(false);

@@ -9,7 +9,7 @@ use super::library::{Function, NOT_LOADING, plain};
 use super::registry::Registry;
 use super::replies::LuaReply;
 use super::{Caller, Gauges};
-use crate::command::Command;
+use crate::command::CommandSpec;
 use crate::database::RESERVED;
 use crate::protocol::Output;
 use crate::store::scripts::ScriptFlags;
@@ -126,7 +126,7 @@ impl<'a> Context<'a> {
 
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
-        let command = Command::find(args[0]);
+        let command = CommandSpec::find(args);
         let publishes = command.is_none() && args[0].eq_ignore_ascii_case(b"publish");
         let max = self
             .caller
@@ -171,14 +171,14 @@ impl<'a> Context<'a> {
         )
     }
 
-    fn refusal(&self, command: &Command, args: &[&[u8]]) -> Option<String> {
+    fn refusal(&self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
         let problem = if command.is_script() {
             NO_SCRIPT
         } else if !command.takes(args.len()) {
             WRONG_NUMBER
         } else if command.keys_in(&args[1..]).any(|at| args[at + 1].starts_with(RESERVED)) {
             "ERR this key is reserved for the server"
-        } else if command.reads_streams() && command.waits(&args[1..]) {
+        } else if command.has_block_option(&args[1..]) {
             let name = String::from_utf8_lossy(args[0]);
             return Some(format!("ERR {name} command is not allowed with BLOCK option from scripts"));
         } else if command.writes && self.state.is_read_only {

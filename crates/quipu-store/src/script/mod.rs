@@ -23,12 +23,12 @@ use std::time::Duration;
 
 use quipu_lua::Progress;
 
-use crate::command::Command;
+use crate::command::CommandSpec;
 use crate::database::Database;
 use crate::protocol::{Failure, Output};
 use crate::store::Store;
 use crate::store::scripts::cache::Cache;
-use crate::store::scripts::{Hash, ScriptFlags, ScriptKind, ScriptSource, hash};
+use crate::store::scripts::{Hash, ScriptFlags, ScriptSource, hash};
 use context::{Context, State};
 use engine::Engine;
 pub use functions::run_function_command;
@@ -73,7 +73,7 @@ pub trait Caller {
     fn store(&mut self) -> &mut Store;
 
     /// Executes a command of the store, in the database of the script's client.
-    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output);
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output);
 
     /// Executes another command, if scripts can call it. Returns false otherwise.
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
@@ -88,7 +88,7 @@ pub trait Caller {
 
     /// Returns true if the script's user may run a command, or `None` if there is no such command.
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        Command::find(args.first()?).map(|_| true)
+        CommandSpec::find(args).map(|_| true)
     }
 
     /// Returns the database of the script's client.
@@ -130,7 +130,7 @@ impl Caller for DirectCaller<'_> {
         self.store
     }
 
-    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
         command.call(self.store, self.database, &args[1..], out);
     }
 }
@@ -147,9 +147,9 @@ pub struct Script {
 
 impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
-    pub fn begin(store: &mut Store, command: &Command, arguments: &[&[u8]]) -> Result<Self, String> {
-        let kind = command.script().ok_or_else(|| format!("ERR {} runs no script", command.name))?;
-        Self::of_kind(store, arguments, kind).map_err(|failure| failure.to_string())
+    pub fn begin(store: &mut Store, command: &CommandSpec, arguments: &[&[u8]]) -> Result<Self, String> {
+        let source = command.script.ok_or_else(|| format!("ERR {} runs no script", command.name))?;
+        Self::of_source(store, arguments, source, !command.writes).map_err(|failure| failure.to_string())
     }
 
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
@@ -167,13 +167,18 @@ impl Script {
     }
 
     /// Returns true if the script that a command runs has the flag `no-cluster`. `script` is the first argument.
-    pub fn refuses_cluster(store: &Store, command: &Command, script: &[u8]) -> bool {
-        command.script().is_some_and(|kind| store.script_flags(kind.source, script).has("no-cluster"))
+    pub fn refuses_cluster(store: &Store, command: &CommandSpec, script: &[u8]) -> bool {
+        command.script.is_some_and(|source| store.script_flags(source, script).has("no-cluster"))
     }
 
-    fn of_kind(store: &mut Store, arguments: &[&[u8]], kind: ScriptKind) -> Result<Self, Failure> {
+    fn of_source(
+        store: &mut Store,
+        arguments: &[&[u8]],
+        source: ScriptSource,
+        is_read_only: bool,
+    ) -> Result<Self, Failure> {
         let [script, count, rest @ ..] = arguments else { return Err(Failure::SYNTAX) };
-        let count = crate::number::parse_integer(count).ok_or(match kind.source {
+        let count = crate::number::parse_integer(count).ok_or(match source {
             ScriptSource::Function => Failure::new("ERR Bad number of keys provided"),
             ScriptSource::Text | ScriptSource::Hash => Failure::NOT_INTEGER,
         })?;
@@ -184,11 +189,11 @@ impl Script {
             .ok()
             .and_then(|count| rest.split_at_checked(count))
             .ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
-        if kind.source == ScriptSource::Function {
-            return Self::of_function(store, script, (keys, rest), kind.is_read_only);
+        if source == ScriptSource::Function {
+            return Self::of_function(store, script, (keys, rest), is_read_only);
         }
         let mut engine = Engine::take(&mut store.rng);
-        let (hash, flags) = if kind.source == ScriptSource::Hash {
+        let (hash, flags) = if source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(Failure::NO_SCRIPT)?;
             (hash, engine.prepare(&hash, text)?)
         } else {
@@ -198,7 +203,7 @@ impl Script {
             (hash, flags)
         };
         engine.begin(keys, rest, store.rng.u64(..));
-        Self::new(engine, String::from_utf8_lossy(&hash).into_owned(), flags, kind.is_read_only)
+        Self::new(engine, String::from_utf8_lossy(&hash).into_owned(), flags, is_read_only)
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.

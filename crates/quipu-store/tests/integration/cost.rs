@@ -94,8 +94,11 @@ fn no_command_costs_more_than_redis_documents() {
         cases.iter().filter(|case| growths.contains(&case.growth)).map(Case::name).collect()
     };
     let known = names(&[Growth::Flat, Growth::Linear, Growth::Exception]);
-    let missing: Vec<_> =
-        COMMANDS.iter().map(|command| command.name).filter(|name| !known.contains(*name)).collect();
+    let missing: Vec<_> = COMMANDS
+        .iter()
+        .map(|command| command.name)
+        .filter(|name| !name.contains('|') && !known.contains(*name))
+        .collect();
     assert!(missing.is_empty(), "add {missing:?} to cost/cases.txt");
     assert_eq!(names(&[Growth::Exception]), exceptions_in_manual(), "the exceptions here and in the manual");
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{
-    Caller, Command, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script, Store,
+    Caller, CommandSpec, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script, Store,
     execute,
 };
 
@@ -156,7 +156,7 @@ fn values_survive_both_formats() {
 /// The host looks at other clients between two parts of a script.
 #[test]
 fn a_part_of_a_script_runs_a_limited_number_of_commands() {
-    let (mut store, eval) = (store(), Command::find(b"eval").expect("the command exists"));
+    let (mut store, eval) = (store(), CommandSpec::find(&[b"eval"]).expect("the command exists"));
     let endless = b"while true do redis.call('incr', KEYS[1]) end";
     let mut script = Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
     assert!(!script.run(&mut DirectCaller::new(&mut store, Database::STORED), &mut Replies::default()));
@@ -229,7 +229,7 @@ impl Caller for Slow {
         &mut self.0
     }
 
-    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
         quipu_store::run(&mut self.0, Database::STORED, command, &args[1..], out);
     }
 
@@ -246,7 +246,7 @@ impl Caller for Slow {
 
 #[test]
 fn slow_commands_pause_and_stop_a_script() {
-    let (mut host, command) = (Slow(store()), Command::find(b"eval").unwrap());
+    let (mut host, command) = (Slow(store()), CommandSpec::find(&[b"eval"]).unwrap());
     let endless = b"while true do redis.call('incr', 'n') end";
     let (mut script, mut replies) =
         (Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap(), Replies::default());
@@ -262,7 +262,7 @@ fn older_sites_get_only_the_types_that_they_know() {
     let recorded = |format: u8, script: &str| {
         let (mut host, mut recording) = (Slow(store()), Recording::default());
         host.0.write_format(format);
-        let command = Command::find(b"eval").unwrap();
+        let command = CommandSpec::find(&[b"eval"]).unwrap();
         Script::begin(&mut host.0, command, &[script.as_bytes(), b"0"])
             .unwrap()
             .run_at_once(&mut host, &mut recording);
@@ -305,7 +305,8 @@ fn plain_snapshots_fit_the_budget_of_a_script_that_cannot_pause() {
     ] {
         let (mut store, mut replies) = (store(), Replies::default());
         let mut script =
-            Script::begin(&mut store, Command::find(b"eval").unwrap(), &[text.as_bytes(), b"0"]).unwrap();
+            Script::begin(&mut store, CommandSpec::find(&[b"eval"]).unwrap(), &[text.as_bytes(), b"0"])
+                .unwrap();
         script.run_at_once(&mut DirectCaller::new(&mut store, Database::STORED), &mut replies);
         assert_eq!(show(&replies.take()[0]), "20000", "{text}");
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quipu_store::Output;
+use quipu_store::{Output, category};
 
-use super::{Known, count, integer, texts};
-use crate::acl::{CATEGORIES, DEFAULT, Denial, User, category, table};
+use super::{catalog, count, find, integer, texts, wrong_subcommand};
+use crate::acl::{DEFAULT, Denial, User};
 use crate::client::session::{After, Session};
 use crate::logging::Level;
 use crate::net::resp::{Writer, hex};
@@ -16,19 +16,6 @@ const BITS: i64 = 4096;
 
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
 
-/// Writes the error for a wrong number of arguments.
-fn wrong_number(session: &mut Session, arg: &str) {
-    session
-        .out
-        .error(&format!("ERR unknown subcommand or wrong number of arguments for '{arg}'. Try ACL HELP."));
-}
-
-pub(super) fn help(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    if let Some(group) = super::by_name(b"acl") {
-        group.help(session);
-    }
-}
-
 pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.out.bulk(session.client.user.borrow().as_bytes());
 }
@@ -36,25 +23,17 @@ pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
 /// `ACL CAT [category]`: lists the categories, or the commands of one.
 pub(super) fn cat(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let names: Vec<&str> = match arguments {
-        [] => CATEGORIES.to_vec(),
+        [] => category::NAMES.to_vec(),
         [name] => {
             let name = String::from_utf8_lossy(name);
-            let Some(wanted) = category(&name) else {
+            let Some(members) = catalog().members(&name) else {
                 return session.out.error(&format!("ERR Unknown category '{name}'"));
             };
-            members(wanted)
+            members
         }
-        _ => return wrong_number(session, "CAT"),
+        _ => return session.out.error(&wrong_subcommand("ACL", "CAT")),
     };
     texts(&mut session.out, &names);
-}
-
-/// Returns the commands of a category that this server has.
-pub(super) fn members(category: usize) -> Vec<&'static str> {
-    let is_known =
-        |name: &str| Known::find(&[name.split('|').next().unwrap_or_default().as_bytes()]).is_some();
-    let members = table().iter().filter(|entry| entry.is_in(category) && is_known(entry.name));
-    members.map(|entry| entry.name).collect()
 }
 
 /// `ACL GENPASS [bits]`.
@@ -62,7 +41,7 @@ pub(super) fn genpass(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
     let bits = match arguments {
         [] => Some(256),
         [bits] => integer(bits),
-        _ => return wrong_number(session, "GENPASS"),
+        _ => return session.out.error(&wrong_subcommand("ACL", "GENPASS")),
     };
     let Some(bits) = bits else { return session.out.error(super::NOT_INTEGER) };
     if !(1..=BITS).contains(&bits) {
@@ -129,7 +108,7 @@ pub(super) fn setuser(server: &mut Server, session: &mut Session, arguments: &[&
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
         return session.out.error("ERR Usernames can't contain spaces or null characters");
     }
-    let mut user = server.acl.users.get(name).cloned().unwrap_or_else(User::new);
+    let mut user = server.acl.users.get(name).cloned().unwrap_or_else(|| User::new(catalog()));
     let result = user.apply_all(rules).map_err(|problem| format!("ERR {problem}"));
     match result.and_then(|()| server.store_users(&[(name, Some(&user))])) {
         Ok(()) => {
@@ -170,7 +149,7 @@ pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]
             return session.out.status("OK");
         }
         [max] => integer(max),
-        _ => return wrong_number(session, "LOG"),
+        _ => return session.out.error(&wrong_subcommand("ACL", "LOG")),
     };
     match max {
         Some(max) => {
@@ -187,11 +166,11 @@ pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[
     if server.acl.users.get(&name).is_none() {
         return session.out.error(&format!("ERR User '{name}' not found"));
     }
-    let Some(command) = Known::find(args) else {
+    let Some(command) = find(args) else {
         return session.out.error(&format!("ERR Command '{}' not found", String::from_utf8_lossy(args[0])));
     };
     if !command.takes(args.len()) {
-        return session.out.error(&quipu_store::wrong_number(command.name()));
+        return session.out.error(&command.misuse());
     }
     let arg = |at: usize| String::from_utf8_lossy(args[at]);
     let problem = match server.acl.users.denial(&name, command, args) {

@@ -1,177 +1,174 @@
-//! `COMMAND`: information about the commands.
-//!
-//! `COMMAND DOCS` is deliberately not supported: `redis-cli` then shows its own help, which covers all arguments.
+//! `COMMAND`: the specifications of the commands, in the forms of Redis 7.0.
 
-use quipu_store::{Command, Output, RESERVED};
+mod docs;
 
-use super::{COMMANDS, Known, SYNTAX, count as length, is, texts};
-use crate::acl::{categories_of, category};
+use quipu_store::key_spec::{self, KeyRange, KeySearch, KeySpec};
+use quipu_store::{CommandSpec, Output, category, flag};
+
+use super::{SYNTAX, catalog, count as length, find, is, specs, texts};
 use crate::client::session::Session;
-use crate::net::resp::Writer;
 use crate::server::Server;
 
-/// Commands whose flag `fast` is not [`Command::is_quick`]. Redis counts the time for each argument, and not always.
-const FAST_DIFFERS: &str = "bzpopmax bzpopmin exists hdel hmget hmset hset lpop mget pfadd psetex renamenx rpop sadd set setex smismember smove \
-                            spop srem touch unlink zadd zmscore zpopmax zpopmin zrem";
+/// Returns the commands without their subcommands.
+fn commands() -> Vec<&'static CommandSpec> {
+    specs().filter(|spec| !spec.has(flag::SUBCOMMAND)).collect()
+}
 
-fn known() -> impl Iterator<Item = Known> {
-    let own = COMMANDS.iter().filter(|command| !command.name.contains('|')).map(Known::Server);
-    quipu_store::COMMANDS.iter().map(Known::Store).chain(own)
+fn subcommands(container: &CommandSpec) -> Vec<&'static CommandSpec> {
+    let candidates = container.has(flag::CONTAINER).then(specs).into_iter().flatten();
+    candidates.filter(|spec| container.subcommand_name(spec).is_some()).collect()
+}
+
+/// Returns the command with a name such as `get` or `xgroup|create`.
+fn named(name: &[u8]) -> Option<&'static CommandSpec> {
+    let call: Vec<&[u8]> = name.splitn(2, |byte| *byte == b'|').collect();
+    find(&call).filter(|spec| is(name, spec.name))
 }
 
 pub(super) fn all(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.array(known().count());
-    known().for_each(|command| describe(&mut session.out, command));
+    describe_all(&commands(), &mut session.out);
 }
 
 pub(super) fn count(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.integer(length(known().count()));
+    session.out.integer(length(commands().len()));
 }
 
-/// `COMMAND INFO [name ...]`.
-pub(super) fn info(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
+pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) {
     if names.is_empty() {
-        return all(server, session, names);
+        return describe_all(&commands(), &mut session.out);
     }
     session.out.array(names.len());
     for name in names {
-        let args: Vec<&[u8]> = name.splitn(2, |byte| *byte == b'|').collect();
-        match Known::find(&args).filter(|known| name.eq_ignore_ascii_case(known.name().as_bytes())) {
-            Some(command) => describe(&mut session.out, command),
+        match named(name) {
+            Some(spec) => describe(spec, &mut session.out),
             None => session.out.null(),
         }
     }
 }
 
-/// `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`.
-pub(super) fn list(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let pattern = match arguments {
-        [] => Some(&b"*"[..]),
-        [filter, by, pattern] if is(filter, "filterby") && is(by, "pattern") => Some(*pattern),
+pub(super) fn docs(_: &mut Server, session: &mut Session, names: &[&[u8]]) {
+    let specs =
+        if names.is_empty() { commands() } else { names.iter().filter_map(|name| named(name)).collect() };
+    docs::write(&specs, &mut session.out);
+}
+
+pub(super) fn list(_: &mut Server, session: &mut Session, args: &[&[u8]]) {
+    let all = specs().map(|spec| spec.name);
+    let names = match args {
+        [] => all.collect(),
+        [filter, by, pattern] if is(filter, "filterby") && is(by, "pattern") => {
+            let pattern = pattern.to_ascii_lowercase();
+            all.filter(|name| quipu_store::fits(&pattern, name.as_bytes())).collect()
+        }
         [filter, by, name] if is(filter, "filterby") && is(by, "aclcat") => {
-            let category = category(&String::from_utf8_lossy(name));
-            return texts(&mut session.out, &category.map(super::acl::members).unwrap_or_default());
+            catalog().members(&String::from_utf8_lossy(name)).unwrap_or_default()
         }
         // There are no modules.
-        [filter, by, _] if is(filter, "filterby") && is(by, "module") => None,
+        [filter, by, _] if is(filter, "filterby") && is(by, "module") => Vec::new(),
         _ => return session.out.error(SYNTAX),
     };
-    let fits = |name: &&str| pattern.is_some_and(|pattern| quipu_store::fits(pattern, name.as_bytes()));
-    texts(&mut session.out, &Known::all().map(Known::name).filter(fits).collect::<Vec<_>>());
+    texts(&mut session.out, &names);
 }
 
-/// `COMMAND GETKEYS command [argument ...]`.
-pub(super) fn getkeys(_: &mut Server, session: &mut Session, args: &[&[u8]]) {
-    let Some(command) = Known::find(args) else {
-        return session.out.error("ERR Invalid command specified");
+pub(super) fn getkeys(_: &mut Server, session: &mut Session, call: &[&[u8]]) {
+    write_keys(call, false, &mut session.out);
+}
+
+pub(super) fn getkeysandflags(_: &mut Server, session: &mut Session, call: &[&[u8]]) {
+    write_keys(call, true, &mut session.out);
+}
+
+fn write_keys(call: &[&[u8]], with_access: bool, out: &mut dyn Output) {
+    let Some(spec) = find(call).filter(|spec| !spec.has(flag::CONTAINER) || call.len() == 1) else {
+        return out.error("ERR Invalid command specified");
     };
-    if !command.takes(args.len()) {
-        return session.out.error("ERR Invalid number of arguments specified for command");
+    if spec.key_specs().next().is_none() {
+        return out.error("ERR The command has no key arguments");
     }
-    let keys = command.keys(args);
-    if keys.is_empty() {
-        return session.out.error("ERR The command has no key arguments");
+    if !spec.takes(call.len()) {
+        return out.error("ERR Invalid number of arguments specified for command");
     }
-    session.out.array(keys.len());
-    for key in keys {
-        session.out.bulk(key);
+    let keys: Vec<_> = spec.accesses(&call[1..]).collect();
+    if keys.is_empty() && !spec.has(flag::NO_MANDATORY_KEYS) {
+        return out.error("ERR Invalid arguments specified for command");
     }
-}
-
-impl Known {
-    /// Returns the keys among the arguments of a call.
-    pub(crate) fn keys<'a>(self, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
-        match self {
-            Self::Store(command) => keys_of(command, args),
-            Self::Server(command) if command.keys() == (0, 0, 0) => Vec::new(),
-            Self::Server(_) => args[1..].to_vec(),
+    out.array(keys.len());
+    for (at, access) in keys {
+        if with_access {
+            out.array(2);
+            out.bulk(call[at + 1]);
+            write_bits(access.into(), "", &key_spec::NAMES, out);
+        } else {
+            out.bulk(call[at + 1]);
         }
     }
+}
 
-    /// Returns true if a key belongs to the server, or would be one of another database.
-    #[inline]
-    pub(crate) fn has_reserved_key(self, args: &[&[u8]]) -> bool {
-        args.iter().any(|arg| arg.first() == Some(&0)) && self.names_reserved_key(args)
-    }
-
-    #[cold]
-    fn names_reserved_key(self, args: &[&[u8]]) -> bool {
-        self.keys(args).iter().any(|key| key.starts_with(RESERVED))
+fn describe_all(specs: &[&CommandSpec], out: &mut dyn Output) {
+    out.array(specs.len());
+    for spec in specs {
+        describe(spec, out);
     }
 }
 
-/// Returns the keys among the arguments of a command.
-pub(crate) fn keys_of<'a>(command: &Command, args: &[&'a [u8]]) -> Vec<&'a [u8]> {
-    command.keys_in(&args[1..]).map(|at| args[at + 1]).collect()
-}
-
-/// Writes the ten fields that Redis 7 has. Tips, key specifications and subcommands are empty.
-fn describe(out: &mut Writer, command: Known) {
-    let (arity, keys, flags) = match command {
-        Known::Store(command) if command.has_subcommands() => (command.arity, (0, 0, 0), Vec::new()),
-        Known::Store(command) => (command.arity, command.keys, store_flags(command)),
-        Known::Server(command) => {
-            (command.arity, command.keys(), command.flags.split_terminator(' ').collect())
-        }
-    };
+/// Writes the ten fields of a command. There are no tips.
+fn describe(spec: &CommandSpec, out: &mut dyn Output) {
     out.array(10);
-    out.bulk(command.name().as_bytes());
-    out.integer(arity.into());
-    out.set(flags.len());
-    for flag in flags {
-        out.status(flag);
-    }
-    for position in [keys.0, keys.1, keys.2] {
-        out.integer(position.into());
-    }
-    let categories: Vec<_> = categories_of(command).collect();
-    out.set(categories.len());
-    for name in categories {
-        out.status(&format!("@{name}"));
-    }
-    (0..3).for_each(|_| out.array(0));
+    out.bulk(spec.name.as_bytes());
+    out.integer(spec.arity.into());
+    write_bits(spec.flags, "", &flag::NAMES, out);
+    out.integer(spec.key_range.first.into());
+    out.integer(spec.key_range.last.into());
+    out.integer(spec.key_range.step.into());
+    write_bits(spec.categories.into(), "@", &category::NAMES, out);
+    out.set(0);
+    out.set(spec.key_specs().count());
+    spec.key_specs().for_each(|keys| describe_keys(keys, out));
+    if spec.has(flag::CONTAINER) { describe_all(&subcommands(spec), out) } else { out.set(0) }
 }
 
-fn store_flags(command: &Command) -> Vec<&'static str> {
-    if command.is_script() {
-        let mut flags = vec!["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"];
-        flags.extend((!command.writes).then_some("readonly"));
-        return flags;
-    }
-    let mut flags = vec![if command.writes { "write" } else { "readonly" }];
-    flags.extend(command.grows.then_some("denyoom"));
-    if command.can_wait() {
-        flags.push("blocking");
-        // Redis 7.0 does not allow the others in scripts.
-        flags.extend((!command.moves_keys()).then_some("noscript"));
-    }
-    flags.extend(
-        (command.is_quick != FAST_DIFFERS.split(' ').any(|name| name == command.name)).then_some("fast"),
-    );
-    flags.extend(command.moves_keys().then_some("movablekeys"));
-    flags
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_keys_can_be_reserved() {
-        for (line, is_reserved) in [
-            ("SET \0quipu v", true),
-            ("SET k \0quipu", false),
-            ("MSET k v \0quipu\x01k v", true),
-            ("SINTERCARD 2 k \0quipu LIMIT 1", true),
-            ("GEORADIUS k 0 0 1 km STORE \0quipu", true),
-            ("EVAL return 1 \0quipu", true),
-            ("EVAL return 0 \0quipu", false),
-            ("WATCH k \0quipu", true),
-            ("PUBLISH channel \0quipu", false),
-        ] {
-            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let command = Known::find(&args).unwrap();
-            assert_eq!(command.has_reserved_key(&args), is_reserved, "{line:?}");
+/// Writes a key specification as two steps: where the search begins, and how it finds keys from there.
+fn describe_keys(keys: KeySpec, out: &mut dyn Output) {
+    out.map(3);
+    out.bulk(b"flags");
+    write_bits(keys.access.into(), "", &key_spec::NAMES, out);
+    let mut step = |step: &str, kind: &str, keyword: Option<&str>, numbers: &[(&str, i64)]| {
+        out.bulk(step.as_bytes());
+        out.map(2);
+        ["type", kind, "spec"].iter().for_each(|text| out.bulk(text.as_bytes()));
+        out.map(usize::from(keyword.is_some()) + numbers.len());
+        keyword.iter().flat_map(|keyword| ["keyword", keyword]).for_each(|text| out.bulk(text.as_bytes()));
+        for (name, number) in numbers {
+            out.bulk(name.as_bytes());
+            out.integer(*number);
         }
+    };
+    let mut begin = |kind, keyword, numbers: &[_]| step("begin_search", kind, keyword, numbers);
+    match keys.search {
+        KeySearch::Range(KeyRange { first: at, .. }) | KeySearch::Counted(at) => {
+            begin("index", None, &[("index", at.into())])
+        }
+        KeySearch::Streams(from) => begin("keyword", Some("STREAMS"), &[("startfrom", from.into())]),
+        KeySearch::Keyword(word, from) => begin("keyword", Some(word), &[("startfrom", from.into())]),
+        KeySearch::Unknown => begin("unknown", None, &[]),
     }
+    let mut find = |kind, numbers: &[_]| step("find_keys", kind, None, numbers);
+    let range = |last, step, limit| [("lastkey", last), ("keystep", step), ("limit", limit)];
+    match keys.search {
+        KeySearch::Range(KeyRange { first, last, step }) => {
+            let last = i64::from(last) - if last < 0 { 0 } else { i64::from(first) };
+            find("range", &range(last, step.into(), 0));
+        }
+        KeySearch::Counted(_) => find("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
+        KeySearch::Streams(_) => find("range", &range(-1, 1, 2)),
+        KeySearch::Keyword(..) => find("range", &range(0, 1, 0)),
+        KeySearch::Unknown => find("unknown", &[]),
+    }
+}
+
+/// Writes the names of the bits that are set. `names` begins with that of the lowest bit.
+fn write_bits(bits: u64, prefix: &str, names: &[&str], out: &mut dyn Output) {
+    let set = || names.iter().enumerate().filter(|(at, _)| bits >> at & 1 == 1);
+    out.set(set().count());
+    set().for_each(|(_, name)| out.status(&format!("{prefix}{name}")));
 }

@@ -8,9 +8,6 @@ use crate::client::session::{After, Session};
 use crate::server::Server;
 use crate::status::info;
 
-/// The implementation of commands that only have subcommands.
-pub(super) fn nothing(_: &mut Server, _: &mut Session, _: &[&[u8]]) {}
-
 pub(super) fn ping(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     match arguments {
         [_, _, ..] => session.out.error("ERR wrong number of arguments for 'ping' command"),

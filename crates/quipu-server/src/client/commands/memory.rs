@@ -96,8 +96,3 @@ pub(super) fn purge(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 pub(super) fn malloc_stats(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
     session.out.bulk(b"Stats not supported for the current allocator");
 }
-
-pub(super) fn help(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let title = "MEMORY <subcommand> [<arg> ...]. Subcommands are:";
-    session.out.lines(&[title, "DOCTOR", "MALLOC-STATS", "PURGE", "STATS", "USAGE"]);
-}

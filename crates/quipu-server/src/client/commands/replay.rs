@@ -91,7 +91,8 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
     let Some(all) = server.own_range() else { return run(server, session, database, args) };
     let command = Known::find(args);
     // The commands of newer servers begin with their key.
-    let keys = command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys(args));
+    let keys = command
+        .map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.spec().keys_of(args));
     let ranges: Vec<u16> = keys.iter().map(|key| all.of_slot(slot(key)).number).collect();
     let name = command.map_or("", Known::name);
     let has_patterns = name == "sort" && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
@@ -141,10 +142,10 @@ fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8
 
 fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<(), String> {
     let args = call.args();
-    let command = Known::find(&args).filter(|known| known.takes(args.len())).and_then(Known::of_store);
+    let command = Known::find(&args).filter(|known| known.spec().takes(args.len())).and_then(Known::of_store);
     if let Some(command) = command {
         let known = Known::Store(command);
-        if command.is_script() || known.has_reserved_key(&args) {
+        if command.is_script() || known.spec().has_reserved_key(&args) {
             return Err("ERR a script or a reserved key cannot be replayed".to_owned());
         }
         if server.acl.is_on

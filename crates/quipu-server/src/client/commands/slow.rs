@@ -45,7 +45,7 @@ impl SlowLog {
     /// Returns true if the command must be measured.
     #[inline]
     pub(crate) const fn measures(&self, command: Known) -> bool {
-        self.slower_than >= 0 && (!command.is_quick() || self.slower_than < QUICK)
+        self.slower_than >= 0 && (!command.spec().is_quick() || self.slower_than < QUICK)
     }
 
     pub(crate) fn note(&mut self, took: Duration, now: u64, client: &Client, args: &[&[u8]]) {

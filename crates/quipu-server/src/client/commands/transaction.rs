@@ -81,7 +81,7 @@ impl Transaction {
 
     /// Returns true if a queued command can change something.
     pub(crate) fn may_write(&self) -> bool {
-        matches!(&self.stage, TransactionStage::Queueing(queue) if queue.iter().any(|(command, _)| command.may_write()))
+        matches!(&self.stage, TransactionStage::Queueing(queue) if queue.iter().any(|(command, _)| command.spec().writes))
     }
 
     /// Adds a command to the queue, or returns the error reply.
@@ -202,7 +202,10 @@ impl Session {
             .iter()
             .map(|(command, args)| (*command, args.iter().map(Vec::as_slice).collect()))
             .collect();
-        server.misplaced_keys(&self.client, args.iter().flat_map(|(command, args)| command.keys(args)))
+        server.misplaced_keys(
+            &self.client,
+            args.iter().flat_map(|(command, args)| command.spec().keys_of(args)),
+        )
     }
 
     /// Runs a command of a transaction, if the client's user may still do so.
@@ -231,7 +234,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
     let calls = || queue.iter().filter_map(|(command, args)| Some((command.of_store()?, args)));
     let writes = calls().any(|(command, _)| command.writes);
-    let grows = calls().any(|(command, args)| command.call_grows(args));
+    let grows = calls().any(|(command, _)| command.grows);
     // A server that only reads has refused all commands that write, except scripts, which may only read.
     let writes = writes && !server.site.only_reads();
     if session.transaction.is_broken {
@@ -257,7 +260,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         for (command, args) in queue {
             let (args, begin): (Vec<&[u8]>, _) =
                 (args.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
-            if command.grows() && ceiling.is_some_and(|ceiling| used_memory(server) > ceiling) {
+            if command.spec().may_grow() && ceiling.is_some_and(|ceiling| used_memory(server) > ceiling) {
                 session.out.error("OOM command not allowed when used memory > 'maxmemory'.");
             } else {
                 session.run_queued(server, command, &args);

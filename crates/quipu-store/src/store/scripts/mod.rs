@@ -23,18 +23,14 @@ pub(crate) fn hash(text: &[u8]) -> Hash {
     hash
 }
 
-/// The differences between `EVAL` and its relatives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ScriptKind {
-    pub(crate) source: ScriptSource,
-    pub(crate) is_read_only: bool,
-}
-
 /// The first argument of a command that runs a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ScriptSource {
+pub enum ScriptSource {
+    /// The code.
     Text,
+    /// The SHA-1 hash of loaded code.
     Hash,
+    /// The name of a function.
     Function,
 }
 

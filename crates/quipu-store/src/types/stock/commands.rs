@@ -1,13 +1,10 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::writes::{add_stock, give_stock, linked_directory, stock_at, take_stock};
-use crate::protocol::{Arguments, Failure, Output, Result, Usage, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
-
-pub(crate) const STOCK_USAGE: Usage<'_> =
-    Usage { name: "quipu.stock", calls: &["ADD key n", "TAKE key n [ID id]", "GIVE key n site", "SHOW key"] };
 
 /// Longest time for which a buyer waits for other sites, in milliseconds.
 pub(crate) const TIMEOUT: u64 = 10_000;
@@ -15,7 +12,7 @@ pub(crate) const TIMEOUT: u64 = 10_000;
 /// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a null. A host then asks the other
 /// sites.
 pub(crate) fn stock(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(key) = arguments.get(1) else { return STOCK_USAGE.help(arguments, out) };
+    let Some(key) = arguments.get(1) else { return Err(Failure::MISUSE) };
     let stock = stock_at(store, key)?;
     match arguments {
         [action, _] if is(action, "show") => {
@@ -70,7 +67,7 @@ pub(crate) fn stock(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
             }
             out.integer(stock.here - count);
         }
-        _ => return Err(STOCK_USAGE.failure()),
+        _ => return Err(Failure::MISUSE),
     }
     Ok(())
 }
@@ -84,7 +81,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Arguments<'_>) -> Re
             (_, None) => return Ok(Some(0)),
             (_, id) => id,
         },
-        _ => return Err(STOCK_USAGE.failure()),
+        _ => return Err(Failure::MISUSE),
     };
     if take_stock(store, key, count).is_none() {
         return Ok(None);

@@ -299,7 +299,7 @@ fn a_waiting_reader_begins_after_what_is_there() {
     tokyo.set_time(2000);
     say(&mut paris, "XADD x * f early");
     say(&mut tokyo, "XADD x * f late");
-    let command = crate::Command::find(b"xread").unwrap();
+    let command = crate::CommandSpec::find(&[b"xread"]).unwrap();
     let args =
         crate::with_places(&tokyo, Database::STORED, command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"])
             .unwrap();

@@ -6,19 +6,17 @@ use super::whole_sum;
 use crate::format::IDS;
 use crate::keyspace::Object;
 use crate::number::Number;
-use crate::protocol::{Arguments, Failure, Output, Result, Usage, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
 use crate::types::change::{Change, Target};
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::{AnyChange, Kind};
 
-pub(crate) const INCRBY_USAGE: Usage<'_> = Usage { name: "quipu.incrby", calls: &["key n ID id"] };
-
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, by) = (arguments[0], integer(arguments[1])?);
     if !is(arguments[2], "id") {
-        return Err(INCRBY_USAGE.failure());
+        return Err(Failure::MISUSE);
     }
     let (sum, new) = look(store, key, by, arguments[3])?;
     if let Some(id) = new {

@@ -4,12 +4,9 @@
 //! whichever site its consumer runs.
 
 use crate::number::parse_integer;
-use crate::protocol::{Arguments, Failure, Output, Result, Usage, bulk_or_null, is};
+use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, is};
 use crate::store::Store;
 use crate::types::string::writes::claim;
-
-pub(crate) const FROM_USAGE: Usage<'_> =
-    Usage { name: "quipu.from", calls: &["source [position [AFTER previous]]"] };
 
 /// A place in a log: a number, or two with a hyphen, as the ids of streams.
 type Place = (u64, u64);
@@ -26,7 +23,7 @@ pub(crate) fn from(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         }
         [position] => (position, last),
         [position, after, previous] if is(after, "after") => (position, place(previous)?),
-        _ => return Err(FROM_USAGE.failure()),
+        _ => return Err(Failure::MISUSE),
     };
     if place(position)? <= last || previous != last {
         out.null();

@@ -8,13 +8,10 @@ use std::ops::Range;
 
 use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, Usage, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
 use crate::types::hash::Fields;
 use crate::types::hash::writes::increment_field;
-
-pub(crate) const WINDOW_USAGE: Usage<'_> =
-    Usage { name: "quipu.window", calls: &["ADD key n [AT ms] [LAST seconds]", "COUNT key [LAST seconds]"] };
 
 /// The length of a new window in seconds, unless a command says something else.
 const SECONDS: i64 = 3600;
@@ -44,8 +41,7 @@ struct Options {
 
 impl Options {
     fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
-        let misuse = || WINDOW_USAGE.failure();
-        let (pairs, []) = args.as_chunks::<2>() else { return Err(misuse()) };
+        let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::MISUSE) };
         let (mut at, mut seconds) = (now, window.seconds);
         for [option, value] in pairs {
             match integer(value)? {
@@ -54,7 +50,7 @@ impl Options {
                 _ if is(option, "last") => {
                     return Err(Failure::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
                 }
-                _ => return Err(misuse()),
+                _ => return Err(Failure::MISUSE),
             }
         }
         Ok(Self { at, seconds })
@@ -88,7 +84,7 @@ pub(crate) fn window(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     match arguments {
         [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
         [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
-        _ => WINDOW_USAGE.help(arguments, out),
+        _ => Err(Failure::MISUSE),
     }
 }
 

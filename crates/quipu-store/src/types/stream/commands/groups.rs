@@ -74,61 +74,37 @@ pub(crate) fn text(name: &[u8]) -> String {
     String::from_utf8_lossy(key_at(name)).into_owned()
 }
 
-/// `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group ...`.
-pub(crate) fn xgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (name, rest) = (arguments[0], &arguments[1..]);
-    let least = |count: usize, name: &str| {
-        if rest.len() < count { Err(Failure::wrong_number(&format!("xgroup|{name}"))) } else { Ok(()) }
-    };
-    let exactly =
-        |count: usize, name: &str| least(if rest.len() == count { count } else { usize::MAX }, name);
-    match () {
-        () if is(name, "help") && rest.is_empty() => {
-            let title = "XGROUP <subcommand> <key> <group>. Subcommands are:";
-            out.lines(&[title, "CREATE", "CREATECONSUMER", "DELCONSUMER", "DESTROY", "SETID"]);
-            Ok(())
-        }
-        () if is(name, "create") => {
-            least(3, "create")?;
-            create(store, rest, out)
-        }
-        () if is(name, "setid") => {
-            least(3, "setid")?;
-            set_place(store, rest, out)
-        }
-        () if is(name, "destroy") => {
-            exactly(2, "destroy")?;
-            let stream = store.part::<Stream>(rest[0])?.ok_or(NO_STREAM)?;
-            let is_there = stream.group(rest[1]).is_some();
-            if is_there {
-                change_group(store, rest[0], rest[1], 0, GroupChange::End);
-            }
-            out.integer(i64::from(is_there));
-            Ok(())
-        }
-        () if is(name, "createconsumer") => {
-            exactly(3, "createconsumer")?;
-            let group = existing(store, rest)?;
-            let (birth, is_new) = (group.birth, !group.has_consumer(rest[2]));
-            if is_new {
-                give(store, rest[0], (rest[1], birth), (rest[2], store.now()), Vec::new(), None);
-            }
-            out.integer(i64::from(is_new));
-            Ok(())
-        }
-        () if is(name, "delconsumer") => {
-            exactly(3, "delconsumer")?;
-            let group = existing(store, rest)?;
-            let pending = group.pending.count_of(rest[2]);
-            if group.has_consumer(rest[2]) {
-                change_group(store, rest[0], rest[1], 0, GroupChange::Leave(Bytes::new(rest[2])));
-            }
-            integer_of(pending, out);
-            Ok(())
-        }
-        () if is(name, "help") => Err(Failure::wrong_number("xgroup|help")),
-        () => Err(Failure::unknown_subcommand("XGROUP", name)),
+/// `XGROUP DESTROY key group`.
+pub(crate) fn destroy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(arguments[0])?.ok_or(NO_STREAM)?;
+    let is_there = stream.group(arguments[1]).is_some();
+    if is_there {
+        change_group(store, arguments[0], arguments[1], 0, GroupChange::End);
     }
+    out.integer(i64::from(is_there));
+    Ok(())
+}
+
+/// `XGROUP CREATECONSUMER key group consumer`.
+pub(crate) fn create_consumer(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let group = existing(store, arguments)?;
+    let is_new = !group.has_consumer(arguments[2]);
+    if is_new {
+        give(store, arguments[0], (arguments[1], group.birth), (arguments[2], store.now()), Vec::new(), None);
+    }
+    out.integer(i64::from(is_new));
+    Ok(())
+}
+
+/// `XGROUP DELCONSUMER key group consumer`.
+pub(crate) fn delete_consumer(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let group = existing(store, arguments)?;
+    let pending = group.pending.count_of(arguments[2]);
+    if group.has_consumer(arguments[2]) {
+        change_group(store, arguments[0], arguments[1], 0, GroupChange::Leave(Bytes::new(arguments[2])));
+    }
+    integer_of(pending, out);
+    Ok(())
 }
 
 /// Returns the group that a subcommand needs.
@@ -165,7 +141,7 @@ fn options(mut args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool,
 }
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
-fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (key, name) = (arguments[0], arguments[1]);
     let (makes_stream, read) = options(&arguments[3..], b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
@@ -187,7 +163,7 @@ fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> 
 }
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
-fn set_place(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn set_place(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (_, read) = options(&arguments[3..], b"SETID", false)?;
     let group = existing(store, arguments)?;
     let (birth, turn) = (group.birth, group.turn + 1);

@@ -10,45 +10,30 @@ use crate::types::stream::id::Id;
 use crate::types::stream::pending::Pending;
 use crate::types::stream::{STREAM_NODE, Stream};
 
-/// `XINFO STREAM key [FULL [COUNT count]]`, `XINFO GROUPS key` and `XINFO CONSUMERS key group`.
-pub(crate) fn xinfo(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (name, rest) = (arguments[0], &arguments[1..]);
-    if is(name, "help") {
-        if !rest.is_empty() {
-            return Err(Failure::wrong_number("xinfo|help"));
+/// `XINFO STREAM key [FULL [COUNT count]]`.
+pub(crate) fn xinfo_stream(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    match arguments[1..] {
+        [] => describe(stream, out),
+        [full] if is(full, "full") => describe_all(stream, 10, out),
+        [full, count, number] if is(full, "full") && is(count, "count") => {
+            let max = usize::try_from(integer(number)?).unwrap_or(10);
+            describe_all(stream, if max == 0 { usize::MAX } else { max }, out);
         }
-        out.lines(&["XINFO <subcommand> <key>. Subcommands are:", "CONSUMERS", "GROUPS", "STREAM"]);
-        return Ok(());
+        _ => return Err(Failure::MISUSE),
     }
-    let names = ["xinfo|stream", "xinfo|groups", "xinfo|consumers"];
-    let Some(command) = names.into_iter().find(|command| is(name, &command["xinfo|".len()..])) else {
-        return Err(Failure::unknown_subcommand("XINFO", name));
-    };
-    let is_valid = match command {
-        "xinfo|stream" => !rest.is_empty(),
-        "xinfo|groups" => rest.len() == 1,
-        _ => rest.len() == 2,
-    };
-    if !is_valid {
-        return Err(Failure::wrong_number(command));
-    }
-    let stream = store.part::<Stream>(rest[0])?.ok_or(Failure::NO_SUCH_KEY)?;
-    match command {
-        "xinfo|groups" => groups(stream, out),
-        "xinfo|consumers" => {
-            let group = stream.group(rest[1]).ok_or_else(|| no_such_group(rest[0], rest[1]))?;
-            consumers(group, store.now(), out);
-        }
-        _ => match rest[1..] {
-            [] => describe(stream, out),
-            [full] if is(full, "full") => describe_all(stream, 10, out),
-            [full, count, number] if is(full, "full") && is(count, "count") => {
-                let max = usize::try_from(integer(number)?).unwrap_or(10);
-                describe_all(stream, if max == 0 { usize::MAX } else { max }, out);
-            }
-            _ => return Err(Failure::wrong_subcommand("XINFO", name)),
-        },
-    }
+    Ok(())
+}
+
+pub(crate) fn xinfo_groups(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    groups(store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?, out);
+    Ok(())
+}
+
+pub(crate) fn xinfo_consumers(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let group = stream.group(arguments[1]).ok_or_else(|| no_such_group(arguments[0], arguments[1]))?;
+    consumers(group, store.now(), out);
     Ok(())
 }
 

@@ -1,0 +1,320 @@
+//! The commands of the server. A new command is one entry here, and one function.
+
+use std::sync::LazyLock;
+
+use quipu_store::Shards::{All, Concat, Only, Previous, Sum};
+use quipu_store::flag::{
+    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_SCRIPTS, CONTAINER, DENY_OOM, FAST, Flags,
+    KEEPS_CACHING, LOADING, MAY_REPLICATE, NEEDS_CLOCK, NEEDS_DATA, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI,
+    NO_QUEUE, NO_REPLY, NO_SCRIPT, PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WRITE,
+};
+use quipu_store::key_spec::INSPECTS;
+use quipu_store::{
+    COMMANDS, Channels, CommandSpec as Spec, CommandTable, Group, Section, count_commands, write_help,
+};
+
+use super::{
+    acl, client, cluster, command, config, connection, function, latency, memory, migration, pubsub, replay,
+    script, sites, slow, tracking, transaction,
+};
+use crate::acl::Catalog;
+use crate::client::session::Session;
+use crate::server::Server;
+
+/// The implementation of a command. The arguments begin after the name of the command or subcommand.
+type Run = fn(&mut Server, &mut Session, &[&[u8]]);
+
+type Entry = (Spec, Run);
+
+static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, COMMANDS.len());
+
+/// Returns the commands and subcommands of the store and of the server.
+pub(crate) fn specs() -> impl Iterator<Item = &'static Spec> {
+    COMMANDS.iter().chain(TABLE.specs())
+}
+
+/// Returns all commands for the layers that must not know their handlers.
+pub(crate) fn catalog() -> &'static Catalog {
+    static CATALOG: LazyLock<Catalog> = LazyLock::new(|| Catalog::new(specs()));
+    &CATALOG
+}
+
+/// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container.
+#[inline]
+pub(crate) fn find(call: &[&[u8]]) -> Option<&'static Spec> {
+    let Some(spec) = Spec::find(call) else { return TABLE.find(call) };
+    // The server adds subcommands to the store's `MEMORY`.
+    let name = call.get(1).filter(|_| spec.has(CONTAINER));
+    name.and_then(|name| TABLE.subcommand(spec, name)).or(Some(spec))
+}
+
+/// Runs a checked call of one of the server's commands.
+pub(crate) fn run(spec: &Spec, server: &mut Server, session: &mut Session, call: &[&[u8]]) {
+    TABLE.handler(spec).unwrap_or(no_handler)(server, session, &call[1 + spec.subcommand_args()..]);
+}
+
+/// The handler of containers. [`Spec::check`] refuses all their calls.
+fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) {}
+
+fn help(container: &str, session: &mut Session) {
+    find(&[container.as_bytes()]).inspect(|container| write_help(container, specs(), &mut session.out));
+}
+
+const ANY_STATE: Flags = LOADING | STALE;
+const CONTROL: Flags = ANY_STATE | NO_SCRIPT;
+const CLIENT: Flags = CONTROL | KEEPS_CACHING;
+const SESSION: Flags = CONTROL | FAST | ALLOW_BUSY;
+const OPERATOR: Flags = ADMIN | UNMONITORED;
+
+const SECTIONS: &[Section<'_, Run>] = &[
+    (Group::new("scripting", &["scripting"]), SCRIPTS),
+    (Group::new("transactions", &["transaction"]), TRANSACTIONS),
+    (Group::new("pubsub", &[]), PUB_SUB),
+    (Group::new("connection", &["connection"]), CONNECTIONS),
+    (Group::new("server", &[]), SERVER),
+    (Group::new("cluster", &[]), CLUSTER),
+    (Group::QUIPU, QUIPU),
+];
+
+#[rustfmt::skip]
+const SCRIPTS: &[Entry] = &[
+    (Spec::container("script").doc("", "The script cache"), no_handler),
+    (Spec::new("script|debug", 3, NO_SCRIPT).doc("YES|SYNC|NO", "Accepts only NO"), script::debug),
+    (Spec::new("script|exists", -3, NO_SCRIPT).doc("sha1...", "Tests for loaded scripts"), script::exists),
+    (Spec::new("script|flush", -2, NO_SCRIPT).shards(All).doc("[ASYNC|SYNC]", "Forgets all scripts"), script::flush),
+    (Spec::new("script|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a script that has not written"), script::kill),
+    (Spec::new("script|load", 3, NO_SCRIPT | STALE).shards(All).doc("script", "Loads a script for EVALSHA"), script::load),
+    (Spec::help("script|help"), |_, session, _| help("script", session)),
+    (Spec::container("function").doc("", "Function libraries"), no_handler),
+    (Spec::new("function|delete", 3, WRITE | NO_SCRIPT).shards(All).home().doc("library", "Removes a library"), function::delete),
+    (Spec::new("function|dump", 2, NO_SCRIPT).doc("", "Serializes all libraries"), function::dump),
+    (Spec::new("function|flush", -2, WRITE | NO_SCRIPT).shards(All).home().doc("[ASYNC|SYNC]", "Removes all libraries"), function::flush),
+    (Spec::new("function|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a function that has not written"), function::kill),
+    (Spec::new("function|list", -2, NO_SCRIPT).doc("[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries"), function::list),
+    (Spec::new("function|load", -3, WRITE | DENY_OOM | NO_SCRIPT).shards(All).home().doc("[REPLACE] code", "Adds a library"), function::load),
+    (Spec::new("function|restore", -3, WRITE | DENY_OOM | NO_SCRIPT).shards(All).home()
+        .doc("payload [FLUSH|APPEND|REPLACE]", "Loads a FUNCTION DUMP"), function::restore),
+    (Spec::new("function|stats", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Shows the running function"), function::stats),
+    (Spec::help("function|help"), |_, session, _| help("function", session)),
+];
+
+#[rustfmt::skip]
+const TRANSACTIONS: &[Entry] = &[
+    (Spec::new("multi", 1, SESSION | NO_QUEUE).doc("", "Begins to queue commands"), transaction::multi),
+    (Spec::new("exec", 1, CONTROL | SKIP_SLOWLOG | NO_QUEUE | UNMONITORED | RUNS_QUEUE | NEEDS_CLOCK).shards(Previous)
+        .doc("", "Runs the queued commands"), transaction::exec),
+    (Spec::new("discard", 1, SESSION | NO_QUEUE).shards(Previous).doc("", "Drops the queued commands"), transaction::discard),
+    (Spec::new("watch", -2, SESSION | NO_QUEUE).keys(1, -1, 1, INSPECTS).doc("key...", "Makes EXEC fail if keys change"), transaction::watch),
+    (Spec::new("unwatch", 1, SESSION).shards(Previous).doc("", "Cancels WATCH"), transaction::unwatch),
+];
+
+#[rustfmt::skip]
+const PUB_SUB: &[Entry] = &[
+    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::All).doc("channel...", "Joins channels"), pubsub::subscribe),
+    (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), pubsub::unsubscribe),
+    (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::Patterns)
+        .doc("pattern...", "Joins channels by pattern"), pubsub::psubscribe),
+    (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), pubsub::punsubscribe),
+    (Spec::new("publish", 3, PUBSUB | ANY_STATE | FAST | MAY_REPLICATE).channels(Channels::First)
+        .doc("channel message", "Sends a message to all sites"), pubsub::publish),
+    (Spec::container("pubsub").doc("", "The state of Pub/Sub"), no_handler),
+    (Spec::new("pubsub|channels", -2, PUBSUB | ANY_STATE).doc("[pattern]", "Lists channels with subscribers"), pubsub::channels),
+    (Spec::new("pubsub|numpat", 2, PUBSUB | ANY_STATE).doc("", "Counts the patterns"), pubsub::numpat),
+    (Spec::new("pubsub|numsub", -2, PUBSUB | ANY_STATE).doc("[channel]...", "Counts subscribers"), pubsub::numsub),
+    (Spec::help("pubsub|help"), |_, session, _| help("pubsub", session)),
+];
+
+#[rustfmt::skip]
+const CONNECTIONS: &[Entry] = &[
+    (Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS).doc("[message]", "Tests the connection"), connection::ping),
+    (Spec::new("echo", 2, ANY_STATE | FAST | BESIDE_SCRIPTS).doc("message", "Repeats a message"), connection::echo),
+    (Spec::new("hello", -1, SESSION | NO_AUTH).secrets_after(2, "auth").doc("[protocol [AUTH user password] [SETNAME name]]", "Chooses the protocol"), connection::hello),
+    (Spec::new("auth", -2, SESSION | NO_AUTH).secrets_after(0, "auth").doc("[user] password", "Logs in"), connection::auth),
+    (Spec::new("select", 2, ANY_STATE | FAST).doc("database", "Chooses a database"), connection::select),
+    (Spec::new("reset", 1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Clears the connection's state"), connection::reset),
+    (Spec::new("quit", -1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Disconnects"), connection::quit),
+    (Spec::new("readonly", 1, ANY_STATE | FAST).doc("", "Reads at this site, not at the home"), connection::readonly),
+    (Spec::new("readwrite", 1, ANY_STATE | FAST).doc("", "Cancels READONLY"), connection::readwrite),
+    (Spec::new("wait", 3, NO_SCRIPT).shards(Previous).doc("sites ms", "Waits until other sites have the writes"), sites::wait),
+    (Spec::container("client").doc("", "Connections"), no_handler),
+    (Spec::new("client|caching", 3, CLIENT).doc("YES|NO", "Switches tracking for the next command"), tracking::caching),
+    (Spec::new("client|getname", 2, CLIENT).doc("", "Reads the name"), client::getname),
+    (Spec::new("client|getredir", 2, CLIENT).doc("", "Names the receiver of invalidations"), tracking::getredir),
+    (Spec::new("client|id", 2, CLIENT).doc("", "Reads the ID"), client::id),
+    (Spec::new("client|info", 2, CLIENT).doc("", "Describes this client"), client::info),
+    (Spec::new("client|kill", -3, OPERATOR | CLIENT)
+        .doc("address | (ID id | TYPE type | USER user | ADDR address | LADDR address | SKIPME YES|NO)...", "Disconnects clients"), client::kill),
+    (Spec::new("client|list", -2, OPERATOR | CLIENT).doc("[TYPE type] [ID id...]", "Describes all clients"), client::list),
+    (Spec::new("client|no-evict", 3, OPERATOR | CLIENT).doc("ON|OFF", "Protects from client eviction"), client::no_evict),
+    (Spec::new("client|no-touch", 3, ANY_STATE | KEEPS_CACHING).only_in(&["read"]).doc("ON|OFF", "Hides uses of keys from eviction"), client::no_touch),
+    (Spec::new("client|pause", -3, OPERATOR | CLIENT).doc("ms [WRITE|ALL]", "Holds this site's clients"), client::pause),
+    (Spec::new("client|reply", 3, CLIENT | NO_REPLY).doc("ON|OFF|SKIP", "Switches replies"), client::reply),
+    (Spec::new("client|setinfo", 4, ANY_STATE | KEEPS_CACHING).only_in(&["read"]).doc("LIB-NAME|LIB-VER value", "Names the client library"), client::setinfo),
+    (Spec::new("client|setname", 3, CLIENT).doc("name", "Sets the name"), client::setname),
+    (Spec::new("client|tracking", -3, CLIENT)
+        .doc("ON|OFF [REDIRECT id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", "Switches invalidations"), tracking::tracking),
+    (Spec::new("client|trackinginfo", 2, CLIENT).doc("", "Describes the tracking"), tracking::trackinginfo),
+    (Spec::new("client|unblock", -3, OPERATOR | CLIENT).doc("id [TIMEOUT|ERROR]", "Ends a client's wait"), client::unblock),
+    (Spec::new("client|unpause", 2, OPERATOR | CLIENT | ALLOW_PAUSED).doc("", "Cancels CLIENT PAUSE"), client::unpause),
+    (Spec::help("client|help"), |_, session, _| help("client", session)),
+];
+
+#[rustfmt::skip]
+const SERVER: &[Entry] = &[
+    (Spec::container("acl").doc("", "Users and permissions"), no_handler),
+    (Spec::new("acl|cat", -2, CONTROL).doc("[category]", "Lists categories or their commands"), acl::cat),
+    (Spec::new("acl|deluser", -3, OPERATOR | CONTROL).shards(All).doc("user...", "Removes users"), acl::deluser),
+    (Spec::new("acl|dryrun", -4, OPERATOR | CONTROL).doc("user command [arg]...", "Tests a permission"), acl::dryrun),
+    (Spec::new("acl|genpass", -2, CONTROL).doc("[bits]", "Makes a random password"), acl::genpass),
+    (Spec::new("acl|getuser", 3, OPERATOR | CONTROL).doc("user", "Describes a user"), acl::getuser),
+    (Spec::new("acl|list", 2, OPERATOR | CONTROL).doc("", "Lists all rules"), acl::list),
+    (Spec::new("acl|load", 2, OPERATOR | CONTROL).shards(All).doc("", "Reads the ACL file"), acl::load),
+    (Spec::new("acl|log", -2, OPERATOR | CONTROL).doc("[count|RESET]", "Lists recent denials"), acl::log),
+    (Spec::new("acl|save", 2, OPERATOR | CONTROL).doc("", "Writes the ACL file"), acl::save),
+    (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).shards(All).secrets_after(1, "setuser").doc("user [rule]...", "Adds or changes a user"), acl::setuser),
+    (Spec::new("acl|users", 2, OPERATOR | CONTROL).doc("", "Lists the users"), acl::users),
+    (Spec::new("acl|whoami", 2, CONTROL).doc("", "Names this client's user"), acl::whoami),
+    (Spec::help("acl|help"), |_, session, _| help("acl", session)),
+    (Spec::new("command", -1, ANY_STATE | CONTAINER).also_in(&["connection"]).doc("", "Describes all commands"), command::all),
+    (Spec::new("command|count", 2, ANY_STATE).also_in(&["connection"]).doc("", "Counts the commands"), command::count),
+    (Spec::new("command|docs", -2, ANY_STATE).also_in(&["connection"]).doc("[name]...", "Documents commands"), command::docs),
+    (Spec::new("command|getkeys", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "Finds the keys of a call"), command::getkeys),
+    (Spec::new("command|getkeysandflags", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "GETKEYS with each key's access"), command::getkeysandflags),
+    (Spec::new("command|info", -2, ANY_STATE).also_in(&["connection"]).doc("[name]...", "Describes commands"), command::info),
+    (Spec::new("command|list", -2, ANY_STATE).also_in(&["connection"])
+        .doc("[FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)]", "Names commands"), command::list),
+    (Spec::help("command|help").also_in(&["connection"]), |_, session, _| help("command", session)),
+    (Spec::container("config").doc("", "Settings"), no_handler),
+    (Spec::new("config|get", -3, OPERATOR | CONTROL).doc("pattern...", "Reads settings"), config::get),
+    (Spec::new("config|resetstat", 2, OPERATOR | CONTROL).shards(All).doc("", "Resets the metrics"), config::resetstat),
+    (Spec::new("config|rewrite", 2, OPERATOR | CONTROL).doc("", "Saves the settings"), config::rewrite),
+    (Spec::new("config|set", -4, OPERATOR | CONTROL).shards(All).doc("(name value)...", "Changes settings"), config::set),
+    (Spec::help("config|help"), |_, session, _| help("config", session)),
+    (Spec::new("info", -1, ANY_STATE).also_in(&["dangerous"]).doc("[section]...", "Shows state and metrics"), connection::info),
+    (Spec::container("latency").doc("", "The latency monitor"), no_handler),
+    (Spec::new("latency|doctor", 2, ADMIN | CONTROL).doc("", "Explains slow events"), latency::doctor),
+    (Spec::new("latency|graph", 3, ADMIN | CONTROL).doc("event", "Plots an event"), latency::graph),
+    (Spec::new("latency|histogram", -2, ADMIN | CONTROL).doc("[command]...", "Shows durations of commands"), latency::histogram),
+    (Spec::new("latency|history", 3, ADMIN | CONTROL).doc("event", "Lists an event's samples"), latency::history),
+    (Spec::new("latency|latest", 2, ADMIN | CONTROL).doc("", "Lists the newest samples"), latency::latest),
+    (Spec::new("latency|reset", -2, ADMIN | CONTROL).doc("[event]...", "Drops samples"), latency::reset),
+    (Spec::help("latency|help"), |_, session, _| help("latency", session)),
+    (Spec::new("memory|doctor", 2, 0).doc("", "Explains memory use"), memory::doctor),
+    (Spec::new("memory|malloc-stats", 2, 0).doc("", "Describes the allocator"), memory::malloc_stats),
+    (Spec::new("memory|purge", 2, 0).doc("", "Returns unused memory"), memory::purge),
+    (Spec::new("memory|stats", 2, 0).doc("", "Itemizes memory use"), memory::stats),
+    (Spec::help("memory|help"), |_, session, _| help("memory", session)),
+    (Spec::new("role", 1, CONTROL | FAST).also_in(&["admin", "dangerous"]).doc("", "Shows whether a Redis is followed"), migration::role),
+    (Spec::new("time", 1, ANY_STATE | FAST | NEEDS_CLOCK).doc("", "Reads the clock"), connection::time),
+    (Spec::container("slowlog").doc("", "Slow commands"), no_handler),
+    (Spec::new("slowlog|get", -2, OPERATOR | ANY_STATE).doc("[count]", "Lists slow commands"), slow::get),
+    (Spec::new("slowlog|len", 2, OPERATOR | ANY_STATE).doc("", "Counts slow commands"), slow::len),
+    (Spec::new("slowlog|reset", 2, OPERATOR | ANY_STATE).doc("", "Forgets slow commands"), slow::reset),
+    (Spec::help("slowlog|help"), |_, session, _| help("slowlog", session)),
+    (Spec::new("monitor", 1, OPERATOR | CONTROL | NO_REPLY).doc("", "Streams all commands"), slow::monitor),
+    (Spec::new("shutdown", -1, OPERATOR | CONTROL | NO_MULTI | ALLOW_BUSY).doc("[NOSAVE|SAVE] [NOW] [FORCE]", "Stops the server"), connection::shutdown),
+    (Spec::new("save", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).shards(Only).doc("", "Writes an RDB file"), migration::save),
+    (Spec::new("bgsave", -1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).shards(All).doc("[SCHEDULE]", "SAVE without waiting"), migration::bgsave),
+    (Spec::new("bgrewriteaof", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).doc("", "Compacts the WAL"), connection::bgrewriteaof),
+    (Spec::new("lastsave", 1, ANY_STATE | FAST).also_in(&["admin", "dangerous"]).doc("", "Reads the time of the last SAVE"), migration::lastsave),
+    (Spec::new("sync", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI | NO_REPLY).shards(Only).doc("", "Sends an RDB file"), migration::sync),
+    (Spec::new("psync", -3, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).doc("id offset", "Refused: replicas cannot follow"), migration::psync),
+    (Spec::new("replconf", -1, OPERATOR | CONTROL | ALLOW_BUSY).doc("[option value]...", "Configures SYNC"), migration::replconf),
+    (Spec::new("replicaof", 3, OPERATOR | NO_SCRIPT | STALE | NO_ASYNC_LOADING).doc("host port | NO ONE", "Follows a Redis"), migration::replicaof),
+    (Spec::new("slaveof", 3, OPERATOR | NO_SCRIPT | STALE | NO_ASYNC_LOADING).doc("host port | NO ONE", "Old name of REPLICAOF"), migration::replicaof),
+    (Spec::container("module").doc("", "Modules"), no_handler),
+    (Spec::new("module|list", 2, ADMIN | NO_SCRIPT).doc("", "Always empty"), latency::modules),
+    (Spec::help("module|help"), |_, session, _| help("module", session)),
+];
+
+#[rustfmt::skip]
+const CLUSTER: &[Entry] = &[
+    (Spec::container("cluster").doc("", "Sharding"), no_handler),
+    (Spec::new("cluster|info", 2, STALE).doc("", "Shows the cluster's state"), cluster::info),
+    (Spec::new("cluster|keyslot", 3, STALE).doc("name", "Hashes a key to its slot"), cluster::keyslot),
+    (Spec::new("cluster|myid", 2, STALE).doc("", "Names this server"), cluster::myid),
+    (Spec::new("cluster|nodes", 2, STALE).doc("", "Lists the servers"), cluster::list),
+    (Spec::new("cluster|shards", 2, STALE).doc("", "Lists the ranges with their servers"), cluster::shards),
+    (Spec::new("cluster|slots", 2, STALE).doc("", "Maps slots to servers"), cluster::slots),
+    (Spec::new("cluster|addslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|addslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|bumpepoch", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|count-failure-reports", 3, OPERATOR | STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|countkeysinslot", 3, STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|delslots", -3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|delslotsrange", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|failover", -2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|flushslots", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|forget", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|getkeysinslot", 4, STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|help", 2, ANY_STATE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|links", 2, STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|meet", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|replicas", 3, OPERATOR | STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|replicate", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|reset", -2, OPERATOR | NO_SCRIPT | STALE).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|saveconfig", 2, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|set-config-epoch", 3, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|setslot", -4, OPERATOR | STALE | NO_ASYNC_LOADING).doc("", "Not supported"), cluster::refused),
+    (Spec::new("cluster|slaves", 3, OPERATOR | STALE).doc("", "Not supported"), cluster::refused),
+];
+
+#[rustfmt::skip]
+const QUIPU: &[Entry] = &[
+    (Spec::new("quipu.token", 1, ANY_STATE).shards(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), sites::token),
+    (Spec::new("quipu.read-after", 3, ANY_STATE).shards(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), sites::read_after),
+    (Spec::new("quipu.members", 1, ANY_STATE).shards(Concat).doc("", "Lists the sites"), sites::members),
+    (Spec::new("quipu.forget", 2, ANY_STATE).shards(Sum).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), sites::forget),
+    (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), replay::replay),
+    (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(Channels::First).also_in(&["fast"])
+        .doc("", "Passes a message between ranges"), pubsub::relay),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn call(line: &str) -> Vec<&[u8]> {
+        line.split([' ', '|']).map(str::as_bytes).collect()
+    }
+
+    #[test]
+    fn every_command_is_found_under_its_own_name() {
+        for (id, spec) in specs().enumerate() {
+            let name = spec.name.to_uppercase();
+            assert_eq!(find(&call(&name)).map(|found| found.id), Some(id), "{name}");
+            assert_eq!(catalog().find(&call(&name)).map(|found| found.id), Some(id), "{name}");
+            assert!(!spec.summary.is_empty(), "{name}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_subcommand_finds_its_container() {
+        let name = |call: &[&[u8]]| find(call).map(|spec| spec.name);
+        assert_eq!(name(&call("CLIENT no")), Some("client"));
+        assert_eq!(name(&call("MEMORY no")), Some("memory"));
+        assert_eq!(name(&call("GET list")), Some("get"));
+        for unknown in [&b"client|list"[..], b"no", b"", &[b'a'; 100]] {
+            assert_eq!(name(&[unknown]), None);
+        }
+    }
+
+    #[test]
+    fn only_keys_can_be_reserved() {
+        for (line, is_reserved) in [
+            ("SET \0quipu v", true),
+            ("SET k \0quipu", false),
+            ("MSET k v \0quipu\x01k v", true),
+            ("SINTERCARD 2 k \0quipu LIMIT 1", true),
+            ("GEORADIUS k 0 0 1 km STORE \0quipu", true),
+            ("EVAL return 1 \0quipu", true),
+            ("EVAL return 0 \0quipu", false),
+            ("XINFO STREAM \0quipu", true),
+            ("WATCH k \0quipu", true),
+            ("PUBLISH channel \0quipu", false),
+        ] {
+            let call = call(line);
+            assert_eq!(find(&call).unwrap().has_reserved_key(&call), is_reserved, "{line:?}");
+        }
+    }
+}

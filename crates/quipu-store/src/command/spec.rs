@@ -1,0 +1,480 @@
+//! The specification of a command: all that is known about it without running it.
+//!
+//! In this file, a `call` is the command's name with its arguments, and `args` are the arguments alone. They include the name of a
+//! subcommand.
+
+use crate::database::Database;
+use crate::store::scripts::ScriptSource;
+use std::ops::Range;
+
+use super::category::{self, Categories};
+use super::flag::{self, Flags};
+use super::key_spec::{self, Access, KeyRange, KeySearch, KeySpec};
+use crate::database::RESERVED;
+use crate::protocol::{Arguments, Failure, Output, is};
+use crate::store::Store;
+
+/// A command of the store or of the server. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
+#[derive(Clone, Copy)]
+pub struct CommandSpec {
+    /// The name in lower case. A subcommand has the name `container|subcommand`.
+    pub name: &'static str,
+    /// A small number that no other command has.
+    pub id: usize,
+    /// The length of a call. A negative value is the minimum, negated.
+    pub arity: i32,
+    /// The flags.
+    pub flags: Flags,
+    /// True if the command can change something at this site or at others.
+    pub writes: bool,
+    /// True if the command is refused when memory is full.
+    pub grows: bool,
+    /// The part of the manual.
+    pub group: Group,
+    /// The ACL categories.
+    pub categories: Categories,
+    /// The keys at fixed positions, as one range.
+    pub key_range: KeyRange,
+    /// The Pub/Sub channels among the arguments.
+    pub channels: Option<Channels>,
+    /// What a call can wait for.
+    pub blocking: Option<Blocking>,
+    /// The kind of the first argument, if the command runs a script.
+    pub script: Option<ScriptSource>,
+    /// The shards in which the command runs, on a server with several.
+    pub shards: Shards,
+    /// The syntax of the arguments: `[optional]`, `(group)`, `repeated...`, `ONE|WORD` and `one form | another form`.
+    pub usage: &'static str,
+    /// The purpose, in a few words.
+    pub summary: &'static str,
+    key_specs: [Option<KeySpec>; 3],
+    parse_keys: Option<fn(Arguments<'_>) -> Range<usize>>,
+    narrow_access: Option<fn(Arguments<'_>) -> Option<Access>>,
+    home: Option<fn(&Store, Database, Arguments<'_>) -> bool>,
+    only_reads: Option<Test>,
+    hands_out: Option<Test>,
+    undo: Option<fn(Arguments<'_>) -> &'static str>,
+    event: Option<Event>,
+    other_event: Option<fn(Arguments<'_>, usize) -> Option<Event>>,
+    secrets: Option<(usize, &'static str)>,
+}
+
+/// A condition on the arguments.
+type Test = fn(Arguments<'_>) -> bool;
+
+/// The class and the name of a keyspace event. The class `-` means that a change raises no event.
+pub type Event = (char, &'static str);
+
+/// A group of commands in the manual and in `COMMAND DOCS`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Group {
+    /// The name, which is Redis's.
+    pub name: &'static str,
+    categories: Categories,
+}
+
+impl Group {
+    /// The commands that only Quipu has.
+    pub const QUIPU: Self = Self::new("quipu", &[]);
+
+    /// Returns a group whose commands are in these ACL categories.
+    pub const fn new(name: &'static str, categories: &[&str]) -> Self {
+        Self { name, categories: category::named(categories) }
+    }
+}
+
+/// The arguments that ACLs check as channels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Channels {
+    /// The first argument.
+    First,
+    /// All arguments.
+    All,
+    /// All arguments, which are patterns.
+    Patterns,
+}
+
+/// What a blocked client waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blocking {
+    /// An element of a list.
+    List,
+    /// A member of a sorted set.
+    SortedSet,
+    /// An entry of a stream, if the call has `BLOCK`.
+    Stream,
+    /// An entry for a consumer group, if the call has `BLOCK`.
+    ConsumerGroup,
+    /// Units of a stock from other sites, if the call takes some.
+    Stock,
+}
+
+/// The shards in which a command runs, and how their replies become one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shards {
+    /// The shard of the keys, or the first one.
+    ByKey,
+    /// The shard of the client's previous command.
+    Previous,
+    /// The only shard. A server with several refuses the command.
+    Only,
+    /// One shard after the other, as a cursor advances.
+    ByCursor,
+    /// A shard that is chosen with the weight of its keys.
+    Random,
+    /// All shards. The reply is an error of any, or that of the first.
+    All,
+    /// All shards. Their numbers are added.
+    Sum,
+    /// All shards. Their lists are concatenated.
+    Concat,
+}
+
+/// The builders, for the tables of commands.
+impl CommandSpec {
+    /// Returns a command without keys that runs at every site.
+    pub const fn new(name: &'static str, arity: i32, flags: Flags) -> Self {
+        Self {
+            name,
+            id: 0,
+            arity,
+            flags,
+            writes: flags & (flag::WRITE | flag::MAY_REPLICATE) != 0,
+            grows: flags & flag::DENY_OOM != 0,
+            group: Group::QUIPU,
+            categories: 0,
+            key_range: KeyRange::NONE,
+            channels: None,
+            blocking: None,
+            script: None,
+            shards: Shards::ByKey,
+            usage: "",
+            summary: "",
+            key_specs: [None; 3],
+            parse_keys: None,
+            narrow_access: None,
+            home: None,
+            only_reads: None,
+            hands_out: None,
+            undo: None,
+            event: None,
+            other_event: None,
+            secrets: None,
+        }
+    }
+
+    /// Returns a command that has only subcommands.
+    pub const fn container(name: &'static str) -> Self {
+        Self::new(name, -2, flag::CONTAINER)
+    }
+
+    /// Returns the subcommand `HELP` of a container.
+    pub const fn help(name: &'static str) -> Self {
+        Self::new(name, 2, flag::LOADING | flag::STALE).doc("", "Lists the subcommands")
+    }
+
+    /// Sets the [usage](Self::usage) and the summary.
+    pub const fn doc(self, usage: &'static str, summary: &'static str) -> Self {
+        Self { usage, summary, ..self }
+    }
+
+    /// Adds the key at a position.
+    pub const fn key(self, at: u8, access: Access) -> Self {
+        self.keys(at, at.cast_signed(), 1, access)
+    }
+
+    /// Adds the keys of a [`KeyRange`]. They directly follow earlier ones.
+    pub const fn keys(mut self, first: u8, last: i8, step: u8, access: Access) -> Self {
+        let earlier = self.key_range.first;
+        self.key_range = KeyRange { first: if earlier == 0 { first } else { earlier }, last, step };
+        self.search(KeySearch::Range(KeyRange { first, last, step }), access)
+    }
+
+    /// Adds a key specification.
+    pub const fn search(mut self, search: KeySearch, access: Access) -> Self {
+        let mut free = 0;
+        while self.key_specs[free].is_some() {
+            free += 1;
+        }
+        self.key_specs[free] = Some(KeySpec { search, access });
+        self.flags |= if matches!(search, KeySearch::Range(_)) { 0 } else { flag::MOVABLE_KEYS };
+        self
+    }
+
+    /// Sets the parser that finds the keys after keywords. They have the access of the last key specification.
+    pub const fn parsed_keys(self, parse: fn(Arguments<'_>) -> Range<usize>) -> Self {
+        Self { parse_keys: Some(parse), ..self }
+    }
+
+    /// Adds the first argument as a key with an access that the options of a call can narrow.
+    pub const fn variable_key(self, access: Access, narrow: fn(Arguments<'_>) -> Option<Access>) -> Self {
+        Self { narrow_access: Some(narrow), ..self.key(1, access | key_spec::VARIABLE) }
+    }
+
+    /// Says which arguments are channels.
+    pub const fn channels(self, channels: Channels) -> Self {
+        Self { channels: Some(channels), ..self }
+    }
+
+    /// Adds ACL categories to those of the group and the flags.
+    pub const fn also_in(self, categories: &[&str]) -> Self {
+        Self { categories: category::named(categories), ..self }
+    }
+
+    /// Sets all ACL categories, whatever the group and the flags imply.
+    pub const fn only_in(self, categories: &[&str]) -> Self {
+        Self { flags: self.flags | flag::OWN_CATEGORIES, ..self.also_in(categories) }
+    }
+
+    /// Marks a command that runs at the home: it hands something out, says who was first, or decides in steps.
+    pub const fn home(self) -> Self {
+        self.home_if(|_, _, _| true)
+    }
+
+    /// Marks a command of which some calls run at the home.
+    pub const fn home_if(self, test: fn(&Store, Database, Arguments<'_>) -> bool) -> Self {
+        Self { home: Some(test), ..self }
+    }
+
+    /// Marks a writing command of which some calls only read.
+    pub const fn reads_if(self, test: Test) -> Self {
+        Self { only_reads: Some(test), ..self }
+    }
+
+    /// Marks a command whose reply can be the only copy of a value, so that a home must not drop it.
+    pub const fn hands_out_if(self, test: Test) -> Self {
+        Self { hands_out: Some(test), ..self }
+    }
+
+    /// Marks a command that takes elements at the home. `undo` names the command that puts them back.
+    pub const fn pops(self, undo: fn(Arguments<'_>) -> &'static str) -> Self {
+        Self { undo: Some(undo), ..self.home().hands_out_if(|_| true) }
+    }
+
+    /// Marks a command that can wait.
+    pub const fn blocks(self, blocking: Blocking) -> Self {
+        Self { blocking: Some(blocking), flags: self.flags | flag::BLOCKING, ..self }
+    }
+
+    /// Marks a command that runs a script.
+    pub const fn runs(self, source: ScriptSource) -> Self {
+        Self { script: Some(source), ..self }
+    }
+
+    /// Sets the shards in which the command runs.
+    pub const fn shards(self, shards: Shards) -> Self {
+        Self { shards, ..self }
+    }
+
+    /// Sets the keyspace event of a change. Commands that only remove keys or change expiries need none.
+    pub const fn event(self, class: char, name: &'static str) -> Self {
+        Self { event: Some((class, name)), ..self }
+    }
+
+    /// Sets a function that can choose another event, from the arguments and the number of the key.
+    pub const fn or_event(self, choose: fn(Arguments<'_>, usize) -> Option<Event>) -> Self {
+        Self { other_event: Some(choose), ..self }
+    }
+
+    /// Hides the arguments after a keyword at this position from `MONITOR` and the slow log.
+    pub const fn secrets_after(self, at: usize, keyword: &'static str) -> Self {
+        Self { secrets: Some((at, keyword)), ..self }
+    }
+
+    /// Completes an entry with what follows from its place in a table.
+    pub(super) const fn placed(mut self, id: usize, group: Group) -> Self {
+        if !self.has(flag::OWN_CATEGORIES) {
+            self.categories |= category::implied_by(self.flags);
+            self.categories |= if self.has(flag::CONTAINER) { 0 } else { group.categories };
+        }
+        Self { id, group, categories: category::with_speed(self.categories), ..self }
+    }
+}
+
+impl CommandSpec {
+    /// Returns true if the command has one of these flags.
+    #[inline]
+    pub const fn has(&self, flags: Flags) -> bool {
+        self.flags & flags != 0
+    }
+
+    /// Returns true if a call takes microseconds. The commands of a transaction are measured one by one.
+    #[inline]
+    pub const fn is_quick(&self) -> bool {
+        self.has(flag::CONSTANT | flag::NO_QUEUE)
+    }
+
+    /// Returns true if the command can need more memory, by itself or through a script.
+    pub const fn may_grow(&self) -> bool {
+        self.grows || self.writes && self.is_script()
+    }
+
+    /// Returns true if the command runs a script.
+    #[inline]
+    pub const fn is_script(&self) -> bool {
+        self.script.is_some()
+    }
+
+    /// Returns true if the command sends a message to the subscribers at all sites.
+    pub const fn publishes(&self) -> bool {
+        self.has(flag::PUBSUB) && self.writes
+    }
+
+    /// Returns true if the command can be called with this many arguments, including the name.
+    #[inline]
+    pub const fn takes(&self, length: usize) -> bool {
+        let least = self.arity.unsigned_abs() as usize;
+        if self.arity < 0 { length >= least } else { length == least }
+    }
+
+    /// Checks the length of a call. Fails with the error reply, also if a container was found instead of a subcommand.
+    #[inline]
+    pub fn check(&self, args: &[&[u8]]) -> Result<(), String> {
+        match args.first() {
+            Some(name) if self.has(flag::CONTAINER) => {
+                Err(Failure::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string())
+            }
+            _ if self.takes(args.len() + 1) => Ok(()),
+            _ => Err(self.misuse()),
+        }
+    }
+
+    /// Returns the error for wrong arguments. For Quipu's commands it shows the usage, which Redis's manual does not have.
+    #[cold]
+    pub fn misuse(&self) -> String {
+        if self.group != Group::QUIPU || self.usage.is_empty() {
+            return Failure::wrong_number(self.name).to_string();
+        }
+        let forms = match self.usage.rsplit_once(" | ") {
+            Some((others, last)) => format!("{} or {last}", others.replace(" | ", ", ")),
+            None => self.usage.to_owned(),
+        };
+        format!("ERR {} is called with {forms}", self.name.to_ascii_uppercase())
+    }
+
+    /// Writes the reply to a call whose handler has failed. A command with several forms lists them for `HELP`.
+    #[cold]
+    pub(crate) fn write_failure(&self, failure: &Failure, args: &[&[u8]], out: &mut dyn Output) {
+        match (self.name.split_once('|'), args) {
+            _ if *failure != Failure::MISUSE => out.error(&failure.to_string()),
+            (Some((container, _)), [name, ..]) => {
+                out.error(&Failure::wrong_subcommand(&container.to_ascii_uppercase(), name).to_string());
+            }
+            (_, [only]) if is(only, "help") && self.usage.contains(" | ") => {
+                self.write_forms(self.usage.split(" | "), out);
+            }
+            _ => out.error(&self.misuse()),
+        }
+    }
+
+    /// Replies to `HELP` with the subcommands or forms of the command.
+    pub(super) fn write_forms<'a>(&self, forms: impl Iterator<Item = &'a str>, out: &mut dyn Output) {
+        let has_usage = self.has(flag::CONTAINER) && !self.usage.is_empty();
+        let usage = if has_usage { self.usage } else { "<subcommand> [<arg> ...]" };
+        let title = format!("{} {usage}. Subcommands are:", self.name.to_ascii_uppercase());
+        out.lines(&[vec![&*title], forms.collect()].concat());
+    }
+
+    /// Returns the number of arguments that belong to the name: 1 for a subcommand, and otherwise 0.
+    #[inline]
+    pub const fn subcommand_args(&self) -> usize {
+        self.has(flag::SUBCOMMAND) as usize
+    }
+
+    /// Returns the name of a subcommand of this container, without the container's.
+    pub fn subcommand_name(&self, other: &Self) -> Option<&'static str> {
+        other.name.strip_prefix(self.name)?.strip_prefix('|')
+    }
+
+    /// Returns the key specifications.
+    pub fn key_specs(&self) -> impl Iterator<Item = KeySpec> + use<> {
+        self.key_specs.into_iter().flatten()
+    }
+
+    /// Returns the indexes of the keys in `args`, each with the access to it.
+    pub fn accesses(&self, args: &[&[u8]]) -> impl Iterator<Item = (usize, Access)> + use<> {
+        let narrowed = self.narrow_access.and_then(|narrow| narrow(args));
+        let find =
+            |keys: KeySpec| (keys.search.find(args), narrowed.unwrap_or(keys.access) & !key_spec::VARIABLE);
+        let parsed =
+            self.parse_keys.and_then(|parse| Some((parse(args).step_by(1), self.key_specs().last()?.access)));
+        // A third specification is always one for the parser.
+        let found = [self.key_specs[0].map(find), self.key_specs[1].map(find), parsed];
+        found.into_iter().flatten().flat_map(|(indexes, access)| indexes.map(move |at| (at, access)))
+    }
+
+    /// Returns the indexes of the keys in `args`.
+    pub fn keys_in(&self, args: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
+        self.accesses(args).map(|(at, _)| at)
+    }
+
+    /// Returns the keys of a call.
+    pub fn keys_of<'a>(&self, call: &[&'a [u8]]) -> Vec<&'a [u8]> {
+        self.keys_in(&call[1..]).map(|at| call[at + 1]).collect()
+    }
+
+    /// Returns true if a key of a call belongs to the server, or would be one of another database.
+    #[inline]
+    pub fn has_reserved_key(&self, call: &[&[u8]]) -> bool {
+        call.iter().any(|arg| arg.first() == Some(&0))
+            && self.keys_of(call).iter().any(|key| key.starts_with(RESERVED))
+    }
+
+    /// Returns true if the result goes to the last key, which follows the sources.
+    pub fn ends_with_destination(&self) -> bool {
+        self.key_specs().skip(1).last().is_some_and(|keys| keys.access & key_spec::CHANGES != 0)
+    }
+
+    /// Returns true if the command moves an element between lists. Redis reports the destination's event first.
+    pub fn moves_element(&self) -> bool {
+        self.ends_with_destination() && self.hands_out.is_some()
+    }
+
+    /// Returns true if options can read keys that the call does not name.
+    pub fn reads_by_pattern(&self) -> bool {
+        self.key_specs().any(|keys| keys.search == KeySearch::Unknown && keys.access == key_spec::READS)
+    }
+
+    /// Returns true if some calls run at the home of their keys.
+    pub const fn has_home(&self) -> bool {
+        self.home.is_some()
+    }
+
+    /// Returns true if this call runs at the home of its keys.
+    #[inline]
+    pub fn needs_home(&self, store: &Store, database: Database, args: &[&[u8]]) -> bool {
+        self.home.is_some_and(|test| test(store, database, args))
+    }
+
+    /// Returns true for a call that changes nothing, although others of the same command do.
+    pub fn only_reads(&self, args: &[&[u8]]) -> bool {
+        self.only_reads.is_some_and(|test| test(args))
+    }
+
+    /// Returns true if the reply may be the only copy of something. It is no larger than the call's keys, or has the limit of scripts.
+    pub fn hands_out(&self, args: &[&[u8]]) -> bool {
+        self.hands_out.is_some_and(|test| test(args)) || self.is_script() && self.writes
+    }
+
+    /// Returns the name of the command that puts back what this call takes.
+    pub fn undo(&self, args: &[&[u8]]) -> Option<&'static str> {
+        self.undo.map(|undo| undo(args))
+    }
+
+    /// Returns true if this call decides whether the rest of its transaction runs.
+    pub const fn begins_batch(&self, args: &[&[u8]]) -> bool {
+        self.has(flag::BEGINS_BATCH) && args.len() > 1
+    }
+
+    /// Returns the event that a call raises if it changes its key with this number.
+    pub fn event_of(&self, args: &[&[u8]], key: usize) -> Option<Event> {
+        let other = self.other_event.filter(|_| self.takes(args.len() + 1));
+        other.and_then(|choose| choose(args, key)).or(self.event)
+    }
+
+    /// Returns the position in a call from which the arguments may be passwords.
+    pub fn secrets_from(&self, call: &[&[u8]]) -> usize {
+        let secrets = self.secrets.filter(|(at, keyword)| call.get(*at).is_some_and(|arg| is(arg, keyword)));
+        secrets.map_or(call.len(), |(at, _)| at + 1)
+    }
+}

@@ -1,0 +1,68 @@
+//! The calls of blocking commands: whether they wait, for which keys, and for how long.
+
+use super::flag;
+use super::key_spec::EXPOSES;
+use super::spec::{Blocking, CommandSpec};
+use crate::protocol::{Arguments, is, milliseconds, seconds};
+use crate::types::stock::commands as stock;
+use crate::types::stream::commands::reading::Reading;
+
+impl CommandSpec {
+    /// Returns true if some calls of the command wait.
+    #[inline]
+    pub const fn can_wait(&self) -> bool {
+        self.blocking.is_some()
+    }
+
+    /// Returns true if a call waits when its keys have nothing for it.
+    pub fn waits(&self, args: &[&[u8]]) -> bool {
+        match self.blocking {
+            None => false,
+            Some(Blocking::List | Blocking::SortedSet) => true,
+            Some(Blocking::Stream | Blocking::ConsumerGroup) => self.has_block_option(args),
+            Some(Blocking::Stock) => self.pieces(args).is_some(),
+        }
+    }
+
+    /// Returns the indexes of the keys from which a call reads or takes.
+    pub fn sources(&self, args: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
+        self.accesses(args).filter(|(_, access)| access & EXPOSES != 0).map(|(at, _)| at)
+    }
+
+    /// Returns the time for which a call waits, in milliseconds. 0 means no limit.
+    ///
+    /// # Errors
+    /// The error reply, if the timeout is invalid.
+    pub fn timeout(&self, args: &[&[u8]]) -> Result<u64, String> {
+        let time = match self.reading(args).and_then(|reading| reading.block) {
+            Some(millis) => milliseconds(millis),
+            None if self.blocking == Some(Blocking::Stock) => Ok(stock::TIMEOUT),
+            // The timeout precedes a counted list of keys, and follows any other.
+            None if self.has(flag::MOVABLE_KEYS) => seconds(args.first().copied().unwrap_or_default()),
+            None => seconds(args.last().copied().unwrap_or_default()),
+        };
+        time.map_err(|failure| failure.to_string())
+    }
+
+    /// Returns the number of units that a call takes from a stock, if it takes some.
+    pub fn pieces(&self, args: &[&[u8]]) -> Option<i64> {
+        match (self.blocking, args) {
+            (Some(Blocking::Stock), [action, _, count, ..]) if is(action, "take") => stock::units(count).ok(),
+            _ => None,
+        }
+    }
+
+    /// Returns true for a call that reads streams with `BLOCK`.
+    pub(crate) fn has_block_option(&self, args: Arguments<'_>) -> bool {
+        self.reading(args).is_some_and(|reading| reading.block.is_some())
+    }
+
+    /// Returns the parsed arguments of a call that reads streams.
+    pub(crate) fn reading<'a>(&self, args: Arguments<'a>) -> Option<Reading<'a>> {
+        match self.blocking? {
+            Blocking::Stream => Reading::parse(args, false).ok(),
+            Blocking::ConsumerGroup => Reading::parse(args, true).ok(),
+            _ => None,
+        }
+    }
+}
