@@ -80,7 +80,7 @@ fn write_value(store: &mut Store, key: &[u8], value: &Value) {
 /// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
 pub(crate) fn restore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, span, payload, options @ ..] = arguments else { return Err(Failure::SYNTAX) };
-    let Options { replaces, is_absolute, idle, frequency } = options_in(options)?;
+    let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);
     }
@@ -106,7 +106,7 @@ pub(crate) fn restore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
 }
 
 /// The options of `RESTORE`.
-struct Options {
+struct RestoreOptions {
     replaces: bool,
     is_absolute: bool,
     /// The time since the last use, in seconds.
@@ -114,7 +114,7 @@ struct Options {
     frequency: Option<u8>,
 }
 
-fn options_in(options: &[&[u8]]) -> Result<Options> {
+fn options_in(options: &[&[u8]]) -> Result<RestoreOptions> {
     let (mut replaces, mut is_absolute) = (false, false);
     let (mut idle, mut frequency) = (None, None);
     let mut rest = options.iter();
@@ -134,7 +134,7 @@ fn options_in(options: &[&[u8]]) -> Result<Options> {
             () => return Err(Failure::SYNTAX),
         }
     }
-    Ok(Options { replaces, is_absolute, idle, frequency })
+    Ok(RestoreOptions { replaces, is_absolute, idle, frequency })
 }
 
 #[cfg(test)]

@@ -176,11 +176,11 @@ pub(crate) fn memory_usage(store: &mut Store, arguments: Arguments<'_>, out: &mu
 
 /// The content that readers see under a key, for `COPY` and `RENAME`.
 pub(crate) struct Plain {
-    value: Value,
+    value: PlainValue,
     expiry: u64,
 }
 
-enum Value {
+enum PlainValue {
     String(Vec<u8>),
     Other(AnyPart),
 }
@@ -197,8 +197,8 @@ impl Plain {
             Content::Object(object) => object.shown_part().cloned(),
         };
         let value = match part {
-            Some(part) => Value::Other(part),
-            None => Value::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
+            Some(part) => PlainValue::Other(part),
+            None => PlainValue::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
         };
         Some(Self { value, expiry: content.expiry() })
     }
@@ -207,8 +207,8 @@ impl Plain {
     pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
         store.empty(key);
         match &self.value {
-            Value::String(value) => write_string(store, key, value, false),
-            Value::Other(part) => write_part_to(store, key, part),
+            PlainValue::String(value) => write_string(store, key, value, false),
+            PlainValue::Other(part) => write_part_to(store, key, part),
         }
         renew_stock(store, key);
         if self.expiry != NEVER {

@@ -31,12 +31,12 @@ pub(crate) enum Short {
     /// A counter with one writer.
     Here(Packed),
     /// The rest is in the [`Contents`] under this cell.
-    Elsewhere(Form, [u8; 4]),
+    Elsewhere(Storage, [u8; 4]),
 }
 
 /// The kind of content that is not in the table.
 #[derive(Clone, Copy)]
-pub(crate) enum Form {
+pub(crate) enum Storage {
     Two,
     Three,
     Four,
@@ -87,15 +87,15 @@ impl Contents {
             Short::Elsewhere(form, cell) => (form, u32::from_le_bytes(*cell)),
         };
         Some(match form {
-            Form::Two => Content::Tallies(self.two.get(cell)?.as_ref()?),
-            Form::Three => Content::Tallies(self.three.get(cell)?.as_ref()?),
-            Form::Four => Content::Tallies(self.four.get(cell)?.as_ref()?),
-            Form::Many => Content::Tallies(self.many.get(cell)?.as_ref()?),
-            Form::Hash => Content::Hash(self.hashes.get(cell)?),
-            Form::Set => Content::Set(self.sets.get(cell)?),
-            Form::SortedSet => Content::SortedSet(self.scores.get(cell)?),
-            Form::List => Content::List(self.lists.get(cell)?),
-            Form::Object => Content::Object(self.objects.get(cell)?.as_deref()?),
+            Storage::Two => Content::Tallies(self.two.get(cell)?.as_ref()?),
+            Storage::Three => Content::Tallies(self.three.get(cell)?.as_ref()?),
+            Storage::Four => Content::Tallies(self.four.get(cell)?.as_ref()?),
+            Storage::Many => Content::Tallies(self.many.get(cell)?.as_ref()?),
+            Storage::Hash => Content::Hash(self.hashes.get(cell)?),
+            Storage::Set => Content::Set(self.sets.get(cell)?),
+            Storage::SortedSet => Content::SortedSet(self.scores.get(cell)?),
+            Storage::List => Content::List(self.lists.get(cell)?),
+            Storage::Object => Content::Object(self.objects.get(cell)?.as_deref()?),
         })
     }
 
@@ -107,11 +107,13 @@ impl Contents {
             Short::Elsewhere(form, cell) => {
                 let cell = u32::from_le_bytes(*cell);
                 match form {
-                    Form::Two => self.two.get_mut(cell)?.as_mut().map(<[_; 2]>::as_mut_slice),
-                    Form::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
-                    Form::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
-                    Form::Many => self.many.get_mut(cell)?.as_deref_mut(),
-                    Form::Hash | Form::Set | Form::SortedSet | Form::List | Form::Object => None,
+                    Storage::Two => self.two.get_mut(cell)?.as_mut().map(<[_; 2]>::as_mut_slice),
+                    Storage::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
+                    Storage::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
+                    Storage::Many => self.many.get_mut(cell)?.as_deref_mut(),
+                    Storage::Hash | Storage::Set | Storage::SortedSet | Storage::List | Storage::Object => {
+                        None
+                    }
                 }
             }
         }
@@ -119,7 +121,7 @@ impl Contents {
 
     pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
         match short {
-            Short::Elsewhere(Form::Object, cell) => {
+            Short::Elsewhere(Storage::Object, cell) => {
                 self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
             }
             _ => None,
@@ -129,7 +131,7 @@ impl Contents {
     /// Returns a hash, if there is nothing else under its key.
     pub(crate) fn hash_mut(&mut self, short: Short) -> Option<&mut Fields> {
         match short {
-            Short::Elsewhere(Form::Hash, cell) => self.hashes.get_mut(u32::from_le_bytes(cell)),
+            Short::Elsewhere(Storage::Hash, cell) => self.hashes.get_mut(u32::from_le_bytes(cell)),
             _ => None,
         }
     }
@@ -137,7 +139,7 @@ impl Contents {
     /// Returns a set, if there is nothing else under its key.
     pub(crate) fn set_mut(&mut self, short: Short) -> Option<&mut Members> {
         match short {
-            Short::Elsewhere(Form::Set, cell) => self.sets.get_mut(u32::from_le_bytes(cell)),
+            Short::Elsewhere(Storage::Set, cell) => self.sets.get_mut(u32::from_le_bytes(cell)),
             _ => None,
         }
     }
@@ -145,7 +147,7 @@ impl Contents {
     /// Returns a sorted set, if there is nothing else under its key.
     pub(crate) fn scores_mut(&mut self, short: Short) -> Option<&mut SortedSet> {
         match short {
-            Short::Elsewhere(Form::SortedSet, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
+            Short::Elsewhere(Storage::SortedSet, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
             _ => None,
         }
     }
@@ -153,7 +155,7 @@ impl Contents {
     /// Returns a list, if there is nothing else under its key.
     pub(crate) fn list_mut(&mut self, short: Short) -> Option<&mut List> {
         match short {
-            Short::Elsewhere(Form::List, cell) => self.lists.get_mut(u32::from_le_bytes(cell)),
+            Short::Elsewhere(Storage::List, cell) => self.lists.get_mut(u32::from_le_bytes(cell)),
             _ => None,
         }
     }
@@ -162,10 +164,10 @@ impl Contents {
     pub(crate) fn insert_tallies(&mut self, tallies: &[Packed]) -> Short {
         let (form, cell) = match *tallies {
             [one] => return Short::Here(one),
-            [a, b] => (Form::Two, self.two.insert(Some([a, b]))),
-            [a, b, c] => (Form::Three, self.three.insert(Some([a, b, c]))),
-            [a, b, c, d] => (Form::Four, self.four.insert(Some([a, b, c, d]))),
-            _ => (Form::Many, self.many.insert(Some(tallies.into()))),
+            [a, b] => (Storage::Two, self.two.insert(Some([a, b]))),
+            [a, b, c] => (Storage::Three, self.three.insert(Some([a, b, c]))),
+            [a, b, c, d] => (Storage::Four, self.four.insert(Some([a, b, c, d]))),
+            _ => (Storage::Many, self.many.insert(Some(tallies.into()))),
         };
         Short::Elsewhere(form, cell.to_le_bytes())
     }
@@ -196,23 +198,23 @@ impl Contents {
         {
             return self.insert_list(std::mem::take(list));
         }
-        Short::Elsewhere(Form::Object, self.objects.insert(Some(object)).to_le_bytes())
+        Short::Elsewhere(Storage::Object, self.objects.insert(Some(object)).to_le_bytes())
     }
 
     pub(crate) fn insert_hash(&mut self, fields: Fields) -> Short {
-        Short::Elsewhere(Form::Hash, self.hashes.insert(fields).to_le_bytes())
+        Short::Elsewhere(Storage::Hash, self.hashes.insert(fields).to_le_bytes())
     }
 
     pub(crate) fn insert_set(&mut self, members: Members) -> Short {
-        Short::Elsewhere(Form::Set, self.sets.insert(members).to_le_bytes())
+        Short::Elsewhere(Storage::Set, self.sets.insert(members).to_le_bytes())
     }
 
     pub(crate) fn insert_scores(&mut self, scores: SortedSet) -> Short {
-        Short::Elsewhere(Form::SortedSet, self.scores.insert(scores).to_le_bytes())
+        Short::Elsewhere(Storage::SortedSet, self.scores.insert(scores).to_le_bytes())
     }
 
     pub(crate) fn insert_list(&mut self, list: List) -> Short {
-        Short::Elsewhere(Form::List, self.lists.insert(list).to_le_bytes())
+        Short::Elsewhere(Storage::List, self.lists.insert(list).to_le_bytes())
     }
 
     /// Frees what an entry of the table refers to.
@@ -220,15 +222,15 @@ impl Contents {
         if let Short::Elsewhere(form, cell) = short {
             let cell = u32::from_le_bytes(cell);
             match form {
-                Form::Two => _ = self.two.take(cell),
-                Form::Three => _ = self.three.take(cell),
-                Form::Four => _ = self.four.take(cell),
-                Form::Many => _ = self.many.take(cell),
-                Form::Hash => _ = self.hashes.take(cell),
-                Form::Set => _ = self.sets.take(cell),
-                Form::SortedSet => _ = self.scores.take(cell),
-                Form::List => _ = self.lists.take(cell),
-                Form::Object => _ = self.objects.take(cell),
+                Storage::Two => _ = self.two.take(cell),
+                Storage::Three => _ = self.three.take(cell),
+                Storage::Four => _ = self.four.take(cell),
+                Storage::Many => _ = self.many.take(cell),
+                Storage::Hash => _ = self.hashes.take(cell),
+                Storage::Set => _ = self.sets.take(cell),
+                Storage::SortedSet => _ = self.scores.take(cell),
+                Storage::List => _ = self.lists.take(cell),
+                Storage::Object => _ = self.objects.take(cell),
             }
         }
     }
@@ -246,11 +248,11 @@ impl Contents {
         if let Short::Elsewhere(form, cell) = short {
             let cell = u32::from_le_bytes(cell);
             match form {
-                Form::Object => return self.objects.take(cell).unwrap_or_default(),
-                Form::Hash => return Object::of_part(self.hashes.take(cell)).into(),
-                Form::Set => return Object::of_part(self.sets.take(cell)).into(),
-                Form::SortedSet => return Object::of_part(self.scores.take(cell)).into(),
-                Form::List => return Object::of_part(self.lists.take(cell)).into(),
+                Storage::Object => return self.objects.take(cell).unwrap_or_default(),
+                Storage::Hash => return Object::of_part(self.hashes.take(cell)).into(),
+                Storage::Set => return Object::of_part(self.sets.take(cell)).into(),
+                Storage::SortedSet => return Object::of_part(self.scores.take(cell)).into(),
+                Storage::List => return Object::of_part(self.lists.take(cell)).into(),
                 _ => {}
             }
         }

@@ -36,13 +36,13 @@ pub(crate) struct Expiry {
 pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
 
 /// The times at which the values of one key were written.
-pub(crate) struct Written<'a> {
+pub(crate) struct WriteTimes<'a> {
     /// The marks, and their times.
     marks: SmallVec<[(Dot, u64); 2]>,
     incarnations: &'a Incarnations,
 }
 
-impl Written<'_> {
+impl WriteTimes<'_> {
     /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
     pub(crate) fn at(&self, dot: Dot) -> u64 {
         let is_before = |mark: Dot| mark.incarnation() == dot.incarnation() && mark.number() < dot.number();
@@ -127,9 +127,9 @@ impl Expiries {
     }
 
     /// Returns the times of the values under the key.
-    pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> Written<'a> {
+    pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> WriteTimes<'a> {
         let marks = self.0.iter().filter(|expiry| expiry.is_mark());
-        Written { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
+        WriteTimes { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
     }
 
     /// Returns a time after which no value under the key was written.

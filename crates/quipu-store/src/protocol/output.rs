@@ -185,7 +185,7 @@ impl Output for Replies {
 
 /// One call of an [`Output`].
 #[derive(Serialize, Deserialize)]
-enum Part<'a> {
+enum ReplyPart<'a> {
     Status(&'a str),
     Error(&'a str),
     Integer(i64),
@@ -235,9 +235,9 @@ impl Recording {
         fits
     }
 
-    fn add(&mut self, part: &Part<'_>) {
+    fn add(&mut self, part: &ReplyPart<'_>) {
         let end = self.0.len()
-            + if let Part::Bulk(value) | Part::Verbatim(_, value) = part { value.len() } else { 0 };
+            + if let ReplyPart::Bulk(value) | ReplyPart::Verbatim(_, value) = part { value.len() } else { 0 };
         if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
             self.1 = Room::Exceeded;
             return;
@@ -253,71 +253,71 @@ impl Output for Recording {
     }
 
     fn status(&mut self, text: &str) {
-        self.add(&Part::Status(text));
+        self.add(&ReplyPart::Status(text));
     }
 
     fn error(&mut self, text: &str) {
-        self.add(&Part::Error(text));
+        self.add(&ReplyPart::Error(text));
     }
 
     fn integer(&mut self, value: i64) {
-        self.add(&Part::Integer(value));
+        self.add(&ReplyPart::Integer(value));
     }
 
     fn bulk(&mut self, value: &[u8]) {
-        self.add(&Part::Bulk(Bytes::new(value)));
+        self.add(&ReplyPart::Bulk(Bytes::new(value)));
     }
 
     fn null(&mut self) {
-        self.add(&Part::Null);
+        self.add(&ReplyPart::Null);
     }
 
     fn null_array(&mut self) {
-        self.add(&Part::NullArray);
+        self.add(&ReplyPart::NullArray);
     }
 
     fn array(&mut self, length: usize) {
-        self.add(&Part::Array(length));
+        self.add(&ReplyPart::Array(length));
     }
 
     fn map(&mut self, pairs: usize) {
-        self.add(&Part::Map(pairs));
+        self.add(&ReplyPart::Map(pairs));
     }
 
     fn set(&mut self, length: usize) {
-        self.add(&Part::Set(length));
+        self.add(&ReplyPart::Set(length));
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.add(&Part::Pairs(pairs));
+        self.add(&ReplyPart::Pairs(pairs));
     }
 
     fn pair(&mut self) {
-        self.add(&Part::Pair);
+        self.add(&ReplyPart::Pair);
     }
 
     fn number(&mut self, text: &str) {
-        self.add(&Part::Number(text));
+        self.add(&ReplyPart::Number(text));
     }
 
     fn streams(&mut self, streams: usize) {
-        self.add(&Part::Streams(streams));
+        self.add(&ReplyPart::Streams(streams));
     }
 
     fn stream(&mut self) {
-        self.add(&Part::Stream);
+        self.add(&ReplyPart::Stream);
     }
 
     fn boolean(&mut self, value: bool) {
-        self.add(&Part::Boolean(value));
+        self.add(&ReplyPart::Boolean(value));
     }
 
     fn big_number(&mut self, digits: &str) {
-        self.add(&Part::BigNumber(digits));
+        self.add(&ReplyPart::BigNumber(digits));
     }
 
     fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
-        self.add(&Part::Verbatim(format, Bytes::new(text)));
+        self.add(&ReplyPart::Verbatim(format, Bytes::new(text)));
     }
 }
 
@@ -325,23 +325,23 @@ impl Output for Recording {
 pub fn play(mut recording: &[u8], out: &mut dyn Output) {
     while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
         match part {
-            Part::Status(text) => out.status(text),
-            Part::Error(text) => out.error(text),
-            Part::Integer(value) => out.integer(value),
-            Part::Bulk(value) => out.bulk(value),
-            Part::Null => out.null(),
-            Part::NullArray => out.null_array(),
-            Part::Array(length) => out.array(length),
-            Part::Map(pairs) => out.map(pairs),
-            Part::Set(length) => out.set(length),
-            Part::Pairs(pairs) => out.pairs(pairs),
-            Part::Pair => out.pair(),
-            Part::Number(text) => out.number(text),
-            Part::Streams(streams) => out.streams(streams),
-            Part::Stream => out.stream(),
-            Part::Boolean(value) => out.boolean(value),
-            Part::BigNumber(digits) => out.big_number(digits),
-            Part::Verbatim(format, text) => out.verbatim(format, text),
+            ReplyPart::Status(text) => out.status(text),
+            ReplyPart::Error(text) => out.error(text),
+            ReplyPart::Integer(value) => out.integer(value),
+            ReplyPart::Bulk(value) => out.bulk(value),
+            ReplyPart::Null => out.null(),
+            ReplyPart::NullArray => out.null_array(),
+            ReplyPart::Array(length) => out.array(length),
+            ReplyPart::Map(pairs) => out.map(pairs),
+            ReplyPart::Set(length) => out.set(length),
+            ReplyPart::Pairs(pairs) => out.pairs(pairs),
+            ReplyPart::Pair => out.pair(),
+            ReplyPart::Number(text) => out.number(text),
+            ReplyPart::Streams(streams) => out.streams(streams),
+            ReplyPart::Stream => out.stream(),
+            ReplyPart::Boolean(value) => out.boolean(value),
+            ReplyPart::BigNumber(digits) => out.big_number(digits),
+            ReplyPart::Verbatim(format, text) => out.verbatim(format, text),
         }
         recording = rest;
     }

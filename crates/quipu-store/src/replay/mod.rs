@@ -41,7 +41,6 @@ const POSITIONAL: [&str; 9] =
     ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
 
 type Args<'a> = Vec<Cow<'a, [u8]>>;
-type Options<'a> = Vec<&'a [u8]>;
 
 /// The commands that stand for one command of the source.
 #[derive(Debug, Default)]
@@ -288,7 +287,7 @@ fn translate_score<'a>(
 }
 
 /// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` arguments. Returns the list and the options.
-fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Options<'a>)> {
+fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Vec<&'a [u8]>)> {
     let at = args.iter().position(|arg| is(arg, name))?;
     let length = number(args.get(at + 1)?)?.checked_mul(width)?;
     let (list, after) = args[at + 2..].split_at_checked(length)?;

@@ -28,7 +28,7 @@ impl References {
 
 /// The options of `XADD` and `XTRIM`, and the arguments after them.
 #[derive(Default)]
-struct Options<'a, 'b> {
+struct TrimOptions<'a, 'b> {
     /// `MAXLEN` or `MINID` with its arguments.
     trim: &'b [&'a [u8]],
     references: References,
@@ -36,7 +36,7 @@ struct Options<'a, 'b> {
     rest: &'b [&'a [u8]],
 }
 
-impl<'a, 'b> Options<'a, 'b> {
+impl<'a, 'b> TrimOptions<'a, 'b> {
     fn parse(args: &'b [&'a [u8]]) -> Option<Self> {
         let mut options = Self { rest: args, ..Self::default() };
         while let [arg, rest @ ..] = options.rest {
@@ -93,7 +93,7 @@ pub(crate) fn translate_stream<'a>(
     let stream = || store.part::<Stream>(stored).ok().flatten();
     match (name, rest) {
         ("xadd", _) => {
-            let options = Options::parse(rest)?;
+            let options = TrimOptions::parse(rest)?;
             let new = *options.rest.first()?;
             if options.has_producer && new == b"*" {
                 // The source has recognized a duplicate.
@@ -105,7 +105,7 @@ pub(crate) fn translate_stream<'a>(
             trim(add, key, stream(), &options, id(new, 0).ok())
         }
         ("xtrim", _) => {
-            let options = Options::parse(rest).filter(|options| options.rest.is_empty())?;
+            let options = TrimOptions::parse(rest).filter(|options| options.rest.is_empty())?;
             trim(Translation::default(), key, stream(), &options, None)
         }
         ("xdelex", _) => delete(key, stream(), None, rest),
@@ -131,7 +131,7 @@ fn trim<'a>(
     before: Translation<'a>,
     key: &'a [u8],
     stream: Option<&Stream>,
-    options: &Options<'a, '_>,
+    options: &TrimOptions<'a, '_>,
     new: Option<Id>,
 ) -> Option<Translation<'a>> {
     if options.trim.is_empty() {

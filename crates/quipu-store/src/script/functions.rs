@@ -12,7 +12,7 @@ use crate::database::Database;
 use crate::protocol::{Failure, Output, fits, is};
 use crate::revisions::set_shared;
 use crate::store::Store;
-use crate::store::scripts::{FLAGS, Function, LIBRARY_FIELD, Library, ScriptFlags, hash};
+use crate::store::scripts::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
 
 /// The first format whose releases know libraries.
 const FORMAT: u8 = 5;
@@ -153,7 +153,7 @@ fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result<(), Failur
 }
 
 /// Runs a library, and returns the functions that it has registered.
-fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<Function>, Failure> {
+fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>, Failure> {
     let mut engine = Engine::take(&mut store.rng);
     engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
     let mut script = Script::new(engine, String::new(), ScriptFlags::default(), true)?;

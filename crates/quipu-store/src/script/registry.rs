@@ -6,7 +6,7 @@ use quipu_lua::{Call, Error, Table, Value};
 
 use super::functions::{NAME, is_name};
 use super::library::{NOT_LOADING, plain};
-use crate::store::scripts::{Function, bit_of};
+use crate::store::scripts::{LibraryFunction, bit_of};
 
 /// Maximum number of bytes of the names and descriptions of a library's functions.
 const MAX_BYTES: usize = 4 << 20;
@@ -20,7 +20,7 @@ pub(super) struct Registry {
     redis: [Value; 3],
     /// The functions by name, while the library runs.
     callbacks: Option<Table>,
-    pub(super) functions: Vec<Function>,
+    pub(super) functions: Vec<LibraryFunction>,
     /// Their names in lowercase.
     names: BTreeSet<String>,
     /// The bytes of their names and descriptions.
@@ -80,14 +80,14 @@ impl Registry {
                 let callback = function(call.get(1));
                 let callback = callback
                     .ok_or_else(|| fail("second argument to redis.register_function must be a function"))?;
-                (Function { name, ..Function::default() }, callback)
+                (LibraryFunction { name, ..LibraryFunction::default() }, callback)
             }
             _ => return Err(fail("wrong number of arguments to redis.register_function")),
         };
         if !is_name(&function.name) {
             return Err(fail(NAME));
         }
-        let bytes = size_of::<Function>()
+        let bytes = size_of::<LibraryFunction>()
             + function.name.len()
             + function.description.as_ref().map_or(0, String::len);
         if self.bytes + bytes > MAX_BYTES {
@@ -105,8 +105,8 @@ impl Registry {
 }
 
 /// Reads the named arguments of `redis.register_function`.
-fn named(call: &Call<'_>, options: &Table) -> Result<(Function, Value), &'static str> {
-    let (mut found, mut name, mut callback) = (Function::default(), None, None);
+fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), &'static str> {
+    let (mut found, mut name, mut callback) = (LibraryFunction::default(), None, None);
     for (key, value) in options.entries() {
         match text(call, &key).as_deref() {
             Some("function_name") => {

@@ -64,7 +64,7 @@ use save::Save;
 use scripts::{ScriptSource, Scripts};
 pub use snapshot::{Cursor, LoadedSnapshot};
 use sums::SumReader;
-pub(crate) use sums::{Folded, borrowed};
+pub(crate) use sums::{FoldedSum, borrowed};
 pub use tracking::{Stale, Tracking};
 pub use watches::Watches;
 

@@ -40,7 +40,7 @@ pub struct Cursor {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Head {
+struct SnapshotHead {
     version: u8,
     now: u64,
     incarnations: Incarnations,
@@ -48,7 +48,7 @@ struct Head {
 
 /// The part of a head that format 5 has added: what a flush of another site needs.
 #[derive(Default, Serialize, Deserialize)]
-struct Flushes<'a> {
+struct HeadExtension<'a> {
     /// The number up to which flushes have removed the changes of each incarnation.
     removed: Vec<u64>,
     /// Encoded frames.
@@ -69,7 +69,7 @@ struct SnapshotChunk<'a> {
 
 /// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk, unless there is
 /// none.
-type More<'a> = Vec<(usize, MoreImage<'a>)>;
+type ChunkExtension<'a> = Vec<(usize, MoreImage<'a>)>;
 
 /// The approximate size of a chunk, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -84,13 +84,14 @@ impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
     /// the chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
-        let head = Head { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
+        let head =
+            SnapshotHead { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
         let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
         if self.format < TIMED {
             return head;
         }
         let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
-        let flushes = Flushes { removed: self.recent.removed().to_vec(), recent };
+        let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
         let more = (self.incarnations.times(), flushes, &self.homes, &self.answers);
         let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
         self.homes.extend_head(head, self.format)
@@ -124,7 +125,7 @@ impl Store {
         let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = postcard::to_allocvec(&chunk).expect("a chunk has no part that cannot be encoded");
         let more = contents.iter().enumerate();
-        let more: More<'_> = more
+        let more: ChunkExtension<'_> = more
             .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
             .collect();
         if !more.is_empty() {
@@ -140,11 +141,12 @@ impl Store {
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
-        let (head, rest) = postcard::take_from_bytes::<Head>(head).map_err(|_| damaged)?;
-        let ((times, Flushes { removed, recent }, mut homes, answers), rest) = if format < TIMED {
+        let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| damaged)?;
+        let ((times, HeadExtension { removed, recent }, mut homes, answers), rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes::<(Times, Flushes<'_>, Homes, Answers)>(rest).map_err(|_| damaged)?
+            postcard::take_from_bytes::<(Times, HeadExtension<'_>, Homes, Answers)>(rest)
+                .map_err(|_| damaged)?
         };
         homes.restore(rest, format, me).ok_or(damaged)?;
         let mut store = Self::new(me, seed);
@@ -166,7 +168,7 @@ impl Store {
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
         let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
-        let more: More<'_> =
+        let more: ChunkExtension<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
         if !self.incarnations.has_room_for(&chunk.ids) {
             return Err(damaged);

@@ -24,7 +24,7 @@ pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
 
 /// The sum of several ended incarnations.
-pub(crate) struct Folded {
+pub(crate) struct FoldedSum {
     pub(crate) last: (ReplicaId, u64),
     pub(crate) total: Number,
     pub(crate) seen: Vec<SeenSum<ReplicaId>>,
@@ -105,7 +105,7 @@ impl<'a> SumReader<'a> {
     }
 
     /// Returns the sum that can replace several parts of a counter.
-    pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<Folded> {
+    pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<FoldedSum> {
         let is_foldable = |dot: Dot| {
             let incarnation = dot.incarnation();
             incarnation != self.me
@@ -135,7 +135,7 @@ impl<'a> SumReader<'a> {
             total: increments.total.clone(),
         });
         let seen = sums.map(|sum| self.named(sum)).collect();
-        Some(Folded { last: self.incarnations.wire_id(last), total, seen })
+        Some(FoldedSum { last: self.incarnations.wire_id(last), total, seen })
     }
 
     fn matching<'b>(

@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::eviction::{Eviction, Policy};
 use super::expiry::kept_expiries;
-use super::sums::{Folded, OwnedIncrements, OwnedSums, borrowed, freed};
+use super::sums::{FoldedSum, OwnedIncrements, OwnedSums, borrowed, freed};
 use crate::causal::Dot;
 use crate::database::{Databases, RESERVED};
 use crate::format::TIMED;
@@ -246,7 +246,7 @@ impl Store {
             }
             Some(content) => content.counter_at(&at),
         };
-        if let Some(Folded { last, total, seen }) =
+        if let Some(FoldedSum { last, total, seen }) =
             scalar.and_then(|scalar| self.sums().folded(&scalar, self.format))
         {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();

@@ -14,7 +14,7 @@ pub(crate) const LIBRARY_FIELD: &[u8] = b"\0function ";
 
 /// A function of a library, without its code.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Function {
+pub(crate) struct LibraryFunction {
     pub(crate) name: String,
     pub(crate) description: Option<String>,
     /// A bit for each of the [`FLAGS`].
@@ -24,7 +24,7 @@ pub(crate) struct Function {
 /// A library as it is stored.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Library {
-    pub(crate) functions: Vec<Function>,
+    pub(crate) functions: Vec<LibraryFunction>,
     #[serde(with = "serde_bytes")]
     pub(crate) code: Vec<u8>,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Library {
 pub struct Libraries {
     all: BTreeMap<String, Arc<Library>>,
     /// The functions by their name in lower case.
-    functions: BTreeMap<String, (Function, Hash, Arc<Library>)>,
+    functions: BTreeMap<String, (LibraryFunction, Hash, Arc<Library>)>,
 }
 
 impl Libraries {
@@ -88,7 +88,7 @@ impl Libraries {
     }
 
     /// Returns a function, with the hash of its library and the library.
-    pub(crate) fn find(&self, name: &[u8]) -> Option<&(Function, Hash, Arc<Library>)> {
+    pub(crate) fn find(&self, name: &[u8]) -> Option<&(LibraryFunction, Hash, Arc<Library>)> {
         self.functions.get(&std::str::from_utf8(name).ok()?.to_ascii_lowercase())
     }
 }

@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use cache::Cache;
 pub(crate) use flags::{FLAGS, ScriptFlags, bit_of};
 pub use libraries::Libraries;
-pub(crate) use libraries::{Function, LIBRARY_FIELD, Library};
+pub(crate) use libraries::{LIBRARY_FIELD, Library, LibraryFunction};
 
 /// The SHA1 hash of a script, in hexadecimal digits.
 pub type Hash = [u8; 40];

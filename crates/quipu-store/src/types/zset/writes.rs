@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use super::{ScoreChange, SortedSet};
 use crate::keyspace::Content;
 use crate::number::Number;
-use crate::store::{Folded, Store};
+use crate::store::{FoldedSum, Store};
 use crate::types::AnyChange;
 use crate::types::change::Change;
 use crate::types::string::Rule;
@@ -62,7 +62,7 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
     let content = content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
     let set = content.and_then(Content::part::<SortedSet>).filter(|set| set.has_several_sums(member));
     let scalar = set.and_then(|set| set.scalar(member));
-    if let Some(Folded { last, total, seen }) =
+    if let Some(FoldedSum { last, total, seen }) =
         scalar.and_then(|scalar| store.sums().folded(&scalar, store.format()))
     {
         let change = ScoreChange::Fold { member: Bytes::new(member), last, total, seen };
