@@ -187,6 +187,13 @@ impl Incarnations {
         self.times.forget(time);
     }
 
+    /// Records that what `by` had seen in its latest frame is as old as that frame, where the times are forgotten.
+    pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
+        for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]).filter(|(_, last)| **last > 0) {
+            self.times.backdate(incarnation, *last, time);
+        }
+    }
+
     pub(crate) fn ids(&self) -> &[ReplicaId] {
         &self.ids
     }

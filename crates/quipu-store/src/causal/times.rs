@@ -17,6 +17,9 @@ pub(crate) struct Times {
     rows: Vec<Vec<(u64, u64)>>,
     /// The latest interval of all.
     latest: u64,
+    /// The latest interval that also stands for forgotten ones.
+    #[serde(skip)]
+    forgotten: u64,
 }
 
 /// Returns the beginning of the interval of a time.
@@ -73,14 +76,29 @@ impl Times {
         self.latest
     }
 
-    /// Forgets what distinguishes changes made before `time`. No expiry of a key may lie before it.
+    /// Forgets what distinguishes changes made before `time`: they count as made in the last of their intervals. No expiry of a
+    /// key may lie before it.
     pub(crate) fn forget(&mut self, time: u64) {
         for row in &mut self.rows {
             let old = row.iter().take_while(|(_, begin)| *begin < time).count();
             if old > 1 {
                 row.drain(..old - 1);
                 row[0].0 = 0;
+                self.forgotten = self.forgotten.max(row[0].1);
             }
+        }
+    }
+
+    /// Records that the changes of an incarnation up to `last` were made at a time or earlier, if their own times are forgotten.
+    pub(crate) fn backdate(&mut self, incarnation: Incarnation, last: u64, time: u64) {
+        let Some(row) = self.rows.get_mut(usize::from(incarnation)) else { return };
+        let end = row.partition_point(|(first, _)| *first <= last);
+        let Some(&(first, begin)) = row[..end].last() else { return };
+        if begin > time && (first == 0 || begin <= self.forgotten) {
+            if row.get(end).is_none_or(|(next, _)| *next > last + 1) {
+                row.insert(end, (last + 1, begin));
+            }
+            row[..end].iter_mut().for_each(|(_, begin)| *begin = interval(time).min(*begin));
         }
     }
 }

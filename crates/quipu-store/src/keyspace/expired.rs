@@ -7,11 +7,15 @@
 //! All values before one expiry are set aside: the last one that counts and after which a value was written. This depends
 //! only on the known changes, and not on a clock.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use serde_bytes::Bytes;
 
 use super::expiries::NEVER;
 use super::object::Object;
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::ordered;
 use crate::types::change::FreedIncrements;
 use crate::types::string::{Increments, Scalar};
 use crate::types::{AnyPart, Fields, Members, Parts, Target};
@@ -47,6 +51,37 @@ impl Object {
     pub(crate) fn kept(&self, passed: u64, incarnations: &Incarnations) -> Vec<u64> {
         let written = self.expiries.written(incarnations);
         self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
+    }
+
+    /// Returns the bounds of the values that the expiry `until` hides: a time, and for some incarnations the number after which their
+    /// values stay. The numbers alone say it if they can, because another site may have forgotten the times.
+    pub(crate) fn bounds_of_hidden(
+        &self,
+        until: u64,
+        incarnations: &Incarnations,
+    ) -> (u64, BTreeMap<Incarnation, u64>) {
+        let written = self.expiries.written(incarnations);
+        let bounds = RefCell::new(BTreeMap::new());
+        self.has(&|dot| {
+            if written.at(dot) >= until {
+                // Pending increments get numbers after the known ones.
+                let before = incarnations.known(dot.incarnation()).min(dot.number() - 1);
+                let mut bounds = bounds.borrow_mut();
+                bounds
+                    .entry(dot.incarnation())
+                    .and_modify(|bound| *bound = before.min(*bound))
+                    .or_insert(before);
+            }
+            false
+        });
+        let bounds = bounds.into_inner();
+        let stays = |dot: Dot| bounds.get(&dot.incarnation()).is_some_and(|bound| dot.number() > *bound);
+        if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
+            // A clock was set back, so a hidden value comes after one that stays.
+            let marks = self.expiries.marks_after(until);
+            return (until, ordered::collect(marks.map(|mark| (mark.incarnation(), mark.number()))));
+        }
+        (NEVER, bounds)
     }
 
     /// Sets the older values aside if the next value is written after an expiry.

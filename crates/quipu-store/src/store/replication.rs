@@ -8,6 +8,7 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::flush::{add_seen, seen_at};
 use super::missing::{Patched, patched, strings_of};
+use super::writes::TIMES;
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
 use crate::format::TIMED;
@@ -224,6 +225,11 @@ impl Store {
         }
         if header.version >= TIMED {
             self.incarnations.note_time(incarnation, header.first, header.time);
+            // A site that did not count as a member can send an expiry that lies among the forgotten times.
+            let is_late = header.time.saturating_add(TIMES) < self.now;
+            if is_late && parsed.changes.iter().any(Change::is_of_expiries) {
+                self.incarnations.backdate_seen(incarnation, header.time);
+            }
         }
         let first = header.first;
         let last = first + header.count - 1;

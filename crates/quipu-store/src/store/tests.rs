@@ -3,6 +3,7 @@
 
 mod bits;
 mod databases;
+mod expiry;
 mod flushes;
 mod homes;
 mod ids;

@@ -20,7 +20,7 @@ use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Target};
 
 /// Time before the last expiry for which the times of changes are kept, in milliseconds.
-const TIMES: u64 = 600_000;
+pub(super) const TIMES: u64 = 600_000;
 
 /// Time after which a site removes what has expired by the expiry of another one, in milliseconds.
 const TAKEOVER: u64 = 2_000;
@@ -165,13 +165,15 @@ impl Store {
         }
         let Some(keeps) = kept_expiries(object, &self.incarnations, since, until) else { return };
         let until = object.passed(until);
-        let marks = object.expiries.marks_after(until);
-        let marks = marks.map(|mark| self.incarnations.wire_id(mark)).collect();
+
         let (increments, scores) = {
             let written = object.expiries.written(&self.incarnations);
             let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
             (self.sums().in_object(object, is_old), self.sums().in_scores(Content::Object(object), is_old))
         };
+        let (until, marks) = object.bounds_of_hidden(until, &self.incarnations);
+        let marks =
+            marks.into_iter().map(|(incarnation, last)| (self.incarnations.id(incarnation), last)).collect();
         self.free_scores(key, &scores);
         let increments = freed(&increments);
         self.change(&Change::Free { key: Bytes::new(key), from: since, until, marks, increments, keeps });

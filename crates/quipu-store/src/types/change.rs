@@ -91,8 +91,8 @@ pub(crate) enum Change<'a> {
     /// before `until`, this is a mark: the author writes to a key after its expiry.
     Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
     /// Removes the values that the author had seen and that were written from `from` on and before `until`, and the
-    /// expiries that it had seen, except those at the times in `keeps`. Values after `marks` were written later. `increments` are the
-    /// removed increments of other incarnations.
+    /// expiries that it had seen, except those at the times in `keeps`. An incarnation's values after its number in `marks`
+    /// stay. `increments` are the removed increments of other incarnations.
     Free {
         key: &'a Bytes,
         from: u64,
