@@ -100,3 +100,15 @@ impl Catalog {
         std::iter::once(place).chain((place + 1..end).filter(is_member))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::client::commands::catalog;
+
+    #[test]
+    fn no_command_is_both_implemented_and_missing() {
+        for pair in catalog().entries().windows(2) {
+            assert_ne!(pair[0].name, pair[1].name, "remove it from commands.txt");
+        }
+    }
+}

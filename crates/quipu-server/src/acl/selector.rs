@@ -298,3 +298,31 @@ fn check_pattern(pattern: &str) -> Result<(), &'static str> {
     let is_valid = !pattern.contains(|letter: char| letter.is_ascii_whitespace() || letter == '\0');
     if is_valid { Ok(()) } else { Err(SYNTAX) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::commands::find;
+
+    #[test]
+    fn keys_are_read_or_written() {
+        for (line, keys) in [
+            ("GET k", &[(1, READ)][..]),
+            ("COPY k l", &[(1, READ), (2, WRITE)]),
+            ("SET k v", &[(1, WRITE)]),
+            ("SET k v EX 1 GET", &[(1, READ | WRITE)]),
+            ("BITFIELD k GET u4 0", &[(1, READ)]),
+            ("SORT k STORE l", &[(1, READ), (3, WRITE)]),
+            ("ZUNIONSTORE k 2 l m", &[(1, WRITE), (3, READ), (4, READ)]),
+            ("EXISTS k", &[(1, 0)]),
+            ("MEMORY USAGE k", &[(2, 0)]),
+            ("WATCH k l", &[(1, 0), (2, 0)]),
+            ("QUIPU.HOME k paris", &[]),
+            ("PING k", &[]),
+        ] {
+            let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let attempt = Attempt { spec: find(&call).unwrap(), place: 0, call: &call };
+            assert_eq!(attempt.keys().collect::<Vec<_>>(), keys, "{line}");
+        }
+    }
+}

@@ -11,6 +11,7 @@ mod buffers;
 mod client;
 mod clients;
 mod clocks;
+mod commands;
 mod crashes;
 mod disk_errors;
 mod eviction;

@@ -105,31 +105,6 @@ fn redis_restores_dumps() {
     }
 }
 
-#[test]
-#[ignore = "needs Redis"]
-fn commands_are_described_as_in_redis() {
-    let redis = Redis::start();
-    let site = Site::start("paris", "");
-    let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
-    let names = ours.call("COMMAND LIST");
-    let names: Vec<&str> = names.split('"').filter(|name| name.starts_with(char::is_alphabetic)).collect();
-    assert!(names.len() > 100, "{names:?}");
-    // Name, arity, flags and positions of keys. Redis 7.0 wants one word more than `COMMAND GETKEYS` needs.
-    let about = |client: &mut Client, name: &str| {
-        let reply = client.call(&format!("COMMAND INFO {name}"));
-        let (head, rest) = reply.trim_start_matches("*[").split_once("*[")?;
-        let (flags, rest) = rest.split_once(']')?;
-        let keys: Vec<&str> = rest.split(' ').filter(|part| part.starts_with(':')).take(3).collect();
-        let head = if name == "command|getkeys" { "" } else { head };
-        Some((head.to_owned(), parts(flags).join(" "), keys.join(" ")))
-    };
-    for name in names {
-        if let Some(wanted) = about(&mut theirs, name) {
-            assert_eq!(about(&mut ours, name), Some(wanted), "{name}");
-        }
-    }
-}
-
 /// Commands with deterministic replies. `K` is a key, `H` a key for sketches, `M` a member or field, `V` a value, `I`
 /// an integer, `F` any number, `P` a position, `Z` a sorted set, `L` one of equal scores, `E` an end of names, `G` a set of
 /// places, `X` a longitude, `Y` a latitude, `R` a radius, `Q` a list, `B` a bit,
