@@ -15,7 +15,7 @@
 //! execute(&mut paris, Database::STORED, &[b"INCRBY", b"likes", b"2"], &mut Replies::default());
 //! execute(&mut tokyo, Database::STORED, &[b"INCRBY", b"likes", b"3"], &mut Replies::default());
 //!
-//! // The host takes the changes out as frames, logs them, and sends them to the other sites.
+//! // The host takes the changes out as frames, appends them to its WAL, and sends them to the other sites.
 //! for frame in paris.take_frames() {
 //!     tokyo.receive(&frame.bytes)?;
 //! }
@@ -32,7 +32,7 @@
 //! therefore needs no list of names. It removes what its author had seen, and a concurrent addition stays. There are no
 //! tombstones and no joins of states. The content depends only on the known frames, not on the order of concurrent
 //! ones. The exception is a long string that two sites change at the same time: each may lack the other's value until that
-//! one [writes it out](Store::write_out). `FLUSHALL` is one change, after which a store applies again what the author [had not seen](Store::allow_flush).
+//! one [writes it out](Store::write_out). `FLUSHALL` is one change, after which a store applies again what the author [had not seen](Recent::allow_flush).
 //!
 //! A new site receives a [snapshot](Store::snapshot_head) and then frames.
 //!
@@ -40,34 +40,26 @@
 //!
 //! Every start of a site writes under a new id, and a counter holds one sum for each id that incremented it. The site replaces
 //! the sums of its earlier incarnations by one, as soon as all members have them. A site without others cannot do that: its directory
-//! could have been copied, and increments that both snapshots had folded would count twice once the sites are linked. Each incarnation of
+//! could have been copied, and increments that both copies had folded would count twice once the sites are linked. Each incarnation of
 //! such a site adds 17 bytes to the counters that it increments.
 //!
 //! # Code map
-//! - `store.rs`: local changes become frames, and remote frames become changes. `frame.rs`, `change.rs`, `increments.rs`:
-//!   their format.
-//! - `keyspace.rs`, `table.rs`, `table/cells.rs`, `index.rs`, `name.rs`, `slab.rs`: all keys. `content.rs`, `tally.rs`: the compact form of
-//!   counters. `object.rs`: the content of any other key. `scalar.rs`, `value.rs`: strings and counters. `number.rs`: exact
-//!   decimals. `incarnations.rs`: the author of a change and what the author had seen. `times.rs`: when changes were made.
-//!   `order.rs`: the order of sorted sets. `lazy_free.rs`: removed content whose memory is not free yet. `databases.rs`: the
-//!   names of keys in other databases than 0.
-//! - `expiries.rs`: the expiries of a key, and which of them count. `expired.rs`: values that an expiry hides while newer
-//!   ones are shown. `store/expiry.rs`: setting expiries, and removing what they hide.
-//! - `commands/replay.rs`, `store/replay.rs`: the commands of a Redis that is followed or imported.
-//! - `store/stock.rs`: stocks that are never oversold.
-//! - `store/eviction.rs`: removing keys when memory is full. `keyspace/uses.rs`: when they were last used.
-//! - `store/homes.rs`: the sites at which some commands run for all, and their results.
-//! - `types/`: one file for each other type. `types/mod.rs` lists them, and says what a type must be able to do.
-//!   `types/block.rs`, `scalar/packed.rs`: the compact form of small hashes and sets. It becomes a table when it grows.
-//!   `types/sequence.rs`, `types/chunk.rs`, `types/chunks.rs`: the elements of lists and streams, and their form in memory.
-//!   `types/position.rs`, `types/id.rs`: their places.
-//! - `types/ids.rs`, `counted.rs`: increments of counters that count once.
-//! - `snapshot.rs`: snapshots of the content, made in chunks. `keyspace/moves.rs`: keys that a snapshot must restart.
-//! - `lean.rs`, `types/either.rs`: sorts and iterators that compile to little code.
-//! - `script.rs`, `script/`: scripts in Lua.
-//! - `commands/`: one file per group of commands. `output.rs`: replies.
-//! - `tests/integration/concurrent.rs`: the result of every documented pair of concurrent commands. `store/tests.rs`: random
-//!   executions of three sites against a specification of counters.
+//!
+//! The modules are layers, and each imports only those above it in this list. A directory lists its files in its `mod.rs`.
+//!
+//! - `ordered.rs`, `varint.rs`, `number.rs`, `format.rs`, `database.rs`: sorting, encoded integers, exact decimals, the numbers of
+//!   formats, and the stored names of keys.
+//! - `causal/`: who made a change, and what its author had seen. `collections/`: compact containers.
+//! - `protocol/`: arguments, replies and errors.
+//! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
+//! - `keyspace/`: all keys, and what changes do to them.
+//! - `store/`: [`Store`] and its parts. It makes and receives changes. `revisions.rs`: metadata that shards share.
+//! - `types/*/writes.rs`, `types/*/commands.rs`: the commands of each data type. `generic/`: those for keys of any type.
+//! - `command/`: the table of commands. `blocking.rs`: what a blocked client waits for. `script/`: scripts in Lua.
+//! - `execute.rs`: the entry for a command. `replay/`: the commands of a Redis. `digest.rs`: comparing a key between sites.
+//!
+//! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands. `store/tests.rs` checks random
+//! executions of three sites against a specification of counters.
 
 mod blocking;
 mod causal;
