@@ -9,6 +9,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
+use crate::types::stream::id::Id;
 use std::borrow::Cow;
 
 use crate::command::CommandSpec;
@@ -23,7 +24,7 @@ use streams::translate_stream;
 /// The reason for which the TTLs of hash fields are counted as left out.
 pub const FIELD_TTLS: &str = "expiry times of hash fields, which now never expire";
 
-/// The same for the IDs with which a stream deduplicates `XADD`.
+/// The reason for which the IDs that deduplicate `XADD` are counted as left out.
 pub const PRODUCER_IDS: &str = "IDs with which a stream deduplicates XADD";
 
 const REORDERED: &str =
@@ -42,6 +43,9 @@ const POSITIONAL: [&str; 9] =
 
 type Args<'a> = Vec<Cow<'a, [u8]>>;
 
+/// The arguments around a [list](listed).
+type OtherArgs<'a> = Vec<&'a [u8]>;
+
 /// The commands that stand for one command of the source.
 #[derive(Debug, Default)]
 pub struct Translation<'a> {
@@ -57,6 +61,8 @@ pub struct Call<'a> {
     args: Args<'a>,
     /// True if it repeats the increments of Quipu's clients.
     is_clients: bool,
+    /// The ID that a new stream entry has at the source.
+    entry_id: Option<Id>,
 }
 
 impl Call<'_> {
@@ -66,9 +72,7 @@ impl Call<'_> {
     }
 
     /// Executes the command. Its expiries are held until [`Store::release_expiries`].
-    ///
-    /// # Errors
-    /// The command's error, or the reason for which its result differs from the source's.
+    /// Fails with the command's error, or the reason for which its result differs from the source's.
     pub fn run(&self, store: &mut Store, database: Database) -> Result<(), String> {
         let args = self.args();
         let mut replies = Replies::default();
@@ -81,7 +85,9 @@ impl Call<'_> {
         store.replay.set_running(false);
         match replies.take().pop() {
             Some(Reply::Error(error)) => Err(error),
-            Some(Reply::Bulk(id)) if command.name == "xadd" && streams::is_renumbered(&args, &id) => {
+            Some(Reply::Bulk(given))
+                if self.entry_id.is_some_and(|id| given != id.to_string().as_bytes()) =>
+            {
                 Err(RENUMBERED.to_owned())
             }
             _ => Ok(()),
@@ -102,7 +108,7 @@ impl<'a> Translation<'a> {
     fn and(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
         let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
         let args = args.iter().map(|arg| Cow::Borrowed(*arg)).chain(more).collect();
-        self.calls.push(Call { args, is_clients: false });
+        self.calls.push(Call { args, is_clients: false, entry_id: None });
         self
     }
 
@@ -139,9 +145,7 @@ pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
 }
 
 /// Executes a command of the source.
-///
-/// # Errors
-/// The reason for which the result differs from the source's.
+/// Fails with the reason for which the result differs from the source's.
 pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), String> {
     let mut result = Ok(());
     for args in split_by_key(args) {
@@ -177,7 +181,8 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
 
 /// Returns `None` if the command runs as it is. `name` is in lower case, and `stored` is the stored name of the first argument.
 fn rewrite<'a>(store: &Store, name: &str, stored: &[u8], args: &[&'a [u8]]) -> Option<Translation<'a>> {
-    let (key, rest) = (args[1], &args[2..]);
+    let key = args[1];
+    let rest = &args[2..];
     let renamed =
         |name: &'static str, rest: &[&'a [u8]]| Translation::of(&[&[name.as_bytes(), key], rest].concat());
     let replaced =
@@ -287,7 +292,7 @@ fn translate_score<'a>(
 }
 
 /// Finds a list such as `FIELDS 2 a b` among options. Each item has `width` arguments. Returns the list and the options.
-fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], Vec<&'a [u8]>)> {
+fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], OtherArgs<'a>)> {
     let at = args.iter().position(|arg| is(arg, name))?;
     let length = number(args.get(at + 1)?)?.checked_mul(width)?;
     let (list, after) = args[at + 2..].split_at_checked(length)?;

@@ -89,7 +89,8 @@ pub(crate) fn translate_stream<'a>(
     stored: &[u8],
     args: &[&'a [u8]],
 ) -> Option<Translation<'a>> {
-    let (key, rest) = (args[1], &args[2..]);
+    let key = args[1];
+    let rest = &args[2..];
     let stream = || store.part::<Stream>(stored).ok().flatten();
     match (name, rest) {
         ("xadd", _) => {
@@ -101,6 +102,7 @@ pub(crate) fn translate_stream<'a>(
             }
             // Clients may have added newer entries here.
             let mut add = Translation::of(&[&[b"XADD", key, b"LATE"], options.rest].concat());
+            add.calls[0].entry_id = id(new, 0).ok();
             add.lacks = options.has_producer.then_some(PRODUCER_IDS);
             trim(add, key, stream(), &options, id(new, 0).ok())
         }
@@ -113,11 +115,6 @@ pub(crate) fn translate_stream<'a>(
         ("xnack", [group, mode, rest @ ..]) => give_back(key, stream()?, group, mode, rest),
         _ => None,
     }
-}
-
-/// Returns true if a translated `XADD` has not received the ID that it names.
-pub(crate) fn is_renumbered(args: &[&[u8]], given: &[u8]) -> bool {
-    args.get(3).and_then(|wanted| id(wanted, 0).ok()).is_some_and(|wanted| id(given, 0).ok() != Some(wanted))
 }
 
 /// Returns true if a group has not read an entry, or has it pending. The group `except` has just acknowledged it.
