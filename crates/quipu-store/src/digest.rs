@@ -55,7 +55,8 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
 
 /// Returns true if the [digest](digest) of a key is cheap. This takes constant time.
 pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
-    let (mut length, mut size) = (Size::default(), Size::default());
+    let mut length = Size::default();
+    let mut size = Size::default();
     execute(store, Database::STORED, &[b"strlen", name], &mut length);
     for counter in COUNTERS {
         execute(store, Database::STORED, &[counter, name], &mut size);

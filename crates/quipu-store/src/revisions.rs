@@ -114,15 +114,13 @@ fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::{NodeName, ReplicaId};
-
     use super::*;
+    use crate::testing::{pass, store};
 
     const USER: &[u8] = b"\0user eve";
 
     fn range(name: &str, time: u64) -> Store {
-        let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        store.write_format(FORMAT);
+        let mut store = store(name, 1);
         store.set_range();
         store.set_time(time);
         store
@@ -135,12 +133,6 @@ mod tests {
         }
         for store in stores {
             apply_revisions(store, &latest);
-        }
-    }
-
-    fn send(from: &mut Store, to: &mut Store) {
-        for frame in from.take_frames().collect::<Vec<_>>() {
-            to.receive(&frame.bytes).unwrap();
         }
     }
 
@@ -169,7 +161,7 @@ mod tests {
         set_shared(&mut other, USER, Some(b"on"));
         set_shared(&mut at_ann, USER, None);
         merge(&mut [&mut at_bob, &mut other]);
-        send(&mut at_bob, &mut at_ann);
+        pass(&mut at_bob, &mut at_ann);
         merge(&mut [&mut at_ann]);
         assert!(at_ann.reserved_fields(USER).is_empty());
     }

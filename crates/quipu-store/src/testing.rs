@@ -2,7 +2,7 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use crate::{Database, FORMAT, Replies, Reply, Store, execute};
+use crate::{Database, FORMAT, Receipt, Replies, Reply, Store, execute};
 
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
@@ -26,4 +26,14 @@ pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> 
 /// Returns the reply to a command whose arguments contain no space.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
     call(store, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+}
+
+/// Returns an empty store that writes the oldest format.
+pub(crate) fn old_store(name: &str) -> Store {
+    Store::new(ReplicaId::new(NodeName::new(name), 1), 7)
+}
+
+/// Passes the new frames of one store to another, and returns the receipts.
+pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
+    from.take_frames().map(|frame| to.receive(&frame.bytes).unwrap()).collect()
 }

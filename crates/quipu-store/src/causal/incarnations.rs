@@ -242,7 +242,7 @@ impl Incarnations {
     }
 
     /// Returns the number of changes that this store knows when it applies one: each later one has a higher number. This depends only
-    /// on the order in the site's log.
+    /// on the order in the site's WAL.
     pub(crate) fn arrival_of(&self, dot: Dot) -> u64 {
         self.known.iter().sum::<u64>() - self.known(dot.incarnation()) + dot.number()
     }

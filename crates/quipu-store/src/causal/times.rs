@@ -30,7 +30,8 @@ pub(crate) const fn interval(time: u64) -> u64 {
 impl Times {
     /// Records that the changes of an incarnation from `first` on were made at a time or later.
     pub(crate) fn note(&mut self, incarnation: Incarnation, first: u64, time: u64) {
-        let (at, time) = (usize::from(incarnation), interval(time));
+        let at = usize::from(incarnation);
+        let time = interval(time);
         if self.rows.len() <= at {
             self.rows.resize(at + 1, Vec::new());
         }

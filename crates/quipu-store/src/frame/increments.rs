@@ -66,7 +66,7 @@ pub(crate) struct Increment<'a> {
     pub(crate) key: &'a [u8],
     /// The sum of the author's increments.
     pub(crate) total: i64,
-    /// The same sum in the author's previous frame.
+    /// The sum of the author's increments in its previous frame.
     pub(crate) before: i64,
 }
 
@@ -119,7 +119,8 @@ impl<'a> IncrementReader<'a> {
         self.rest = after;
         self.key.truncate(common);
         self.key.extend_from_slice(rest);
-        let (total, by) = (unfolded(self.number()?), unfolded(self.number()?));
+        let total = unfolded(self.number()?);
+        let by = unfolded(self.number()?);
         Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
     }
 

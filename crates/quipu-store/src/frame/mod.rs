@@ -20,7 +20,7 @@ pub(crate) use increments::{Batch, Increment, IncrementWriter};
 /// Approximate size of an encoded header, in bytes.
 const HEADER: usize = 64;
 
-/// Consecutive changes of one incarnation, encoded for the log and for other sites.
+/// Consecutive changes of one incarnation, encoded for the WAL and for other sites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The incarnation of the site that made the changes.
@@ -81,9 +81,7 @@ impl Frame {
     }
 
     /// Reads a frame from its [`Frame::bytes`]. Only the header is decoded, not the changes.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the header is invalid.
+    /// Fails if the header is invalid.
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
         let (header, _) = header(&bytes)?;
         let last = header.first + header.count - 1;
@@ -91,9 +89,7 @@ impl Frame {
     }
 
     /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in its previous frame.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the header is invalid.
+    /// Fails if the header is invalid.
     pub fn seen(&self) -> Result<Vec<(ReplicaId, u64)>, FrameError> {
         Ok(header(&self.bytes)?.0.seen)
     }
@@ -112,7 +108,8 @@ impl Frame {
 /// Returns the keys that a frame changes, and whether it also removes all others. Reads as much of a damaged frame as
 /// possible.
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
-    let (mut keys, mut has_flush) = (Vec::new(), false);
+    let mut keys = Vec::new();
+    let mut has_flush = false;
     let Ok((header, mut rest)) = header(frame) else { return (keys, has_flush) };
     for _ in header.increments..header.count {
         match postcard::take_from_bytes::<Change<'_>>(rest) {

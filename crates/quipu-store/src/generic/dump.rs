@@ -115,8 +115,10 @@ struct RestoreOptions {
 }
 
 fn options_in(options: &[&[u8]]) -> Result<RestoreOptions> {
-    let (mut replaces, mut is_absolute) = (false, false);
-    let (mut idle, mut frequency) = (None, None);
+    let mut replaces = false;
+    let mut is_absolute = false;
+    let mut idle = None;
+    let mut frequency = None;
     let mut rest = options.iter();
     while let Some(option) = rest.next() {
         match () {

@@ -47,7 +47,8 @@ pub(crate) fn randomkey(
     _: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let (table, cells) = (store.keys.table(), store.keys.cells_at(database.place()));
+    let table = store.keys.table();
+    let cells = store.keys.cells_at(database.place());
     let shows = |cell: &u32| {
         table.at(*cell).is_some_and(|(name, _)| database.key_of(name).is_some() && store.get(name).is_some())
     };
@@ -229,10 +230,10 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
         AnyPart::Set(set) => add_members(store, key, &set.names().collect::<Vec<_>>()),
         AnyPart::Sketch(shares) => add_registers(store, key, &shares.union()),
         AnyPart::SortedSet(set) => {
-            write_scores(store, key, Rule::Set, &set.range(0..usize::MAX).collect::<Vec<_>>())
+            write_scores(store, key, Rule::Set, &set.range(0..usize::MAX).collect::<Vec<_>>());
         }
         AnyPart::List(list) => {
-            push_elements(store, key, false, &list.range(0..usize::MAX).collect::<Vec<_>>())
+            push_elements(store, key, false, &list.range(0..usize::MAX).collect::<Vec<_>>());
         }
         AnyPart::Stream(stream) => write_stream(store, key, &stream.plain()),
         AnyPart::Ids(_) => {}
@@ -276,7 +277,8 @@ pub(crate) fn renamenx(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
 }
 
 pub(crate) fn copy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (mut replaces, mut to) = (false, arguments[1].to_vec());
+    let mut replaces = false;
+    let mut to = arguments[1].to_vec();
     let mut rest = arguments[2..].iter();
     while let Some(option) = rest.next() {
         match () {

@@ -155,7 +155,8 @@ fn sorted<'a>(
     is_alphabetic: bool,
     is_descending: bool,
 ) -> Result<Vec<&'a [u8]>> {
-    let (mut weighed, mut copied) = (Vec::with_capacity(elements.len()), 0);
+    let mut weighed = Vec::with_capacity(elements.len());
+    let mut copied = 0;
     for element in elements {
         let value =
             by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, database, pattern, element));
@@ -206,7 +207,8 @@ fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]
 
 /// Returns the position of the key after the last `STORE`.
 pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
-    let (mut at, mut target) = (1, None);
+    let mut at = 1;
+    let mut target = None;
     while let Some(option) = arguments.get(at) {
         let used = match () {
             () if is(option, "limit") => 2,

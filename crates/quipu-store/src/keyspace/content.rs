@@ -23,7 +23,7 @@ use crate::collections::block::COPIED;
 use crate::number::{Number, parse_integer};
 use crate::types::counter::tally::Packed;
 use crate::types::string::{Increments, Scalar, Shown, Text};
-use crate::types::{AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
+use crate::types::{AnyPart, AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
 
 /// The part of a key that the table stores.
 #[derive(Clone, Copy)]
@@ -35,7 +35,7 @@ pub(crate) enum Short {
 }
 
 /// The kind of content that is not in the table.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Storage {
     Two,
     Three,
@@ -61,6 +61,27 @@ pub(crate) struct Contents {
     lists: Slab<List>,
     objects: Slab<Option<Box<Object>>>,
 }
+
+/// A type that needs no object if there is nothing else under its key.
+pub(super) trait Unboxed: Default {
+    const STORAGE: Storage;
+
+    fn slab(contents: &mut Contents) -> &mut Slab<Self>;
+}
+
+macro_rules! unboxed {
+    ($($content:ty: $storage:ident in $slab:ident),*) => {$(
+        impl Unboxed for $content {
+            const STORAGE: Storage = Storage::$storage;
+
+            fn slab(contents: &mut Contents) -> &mut Slab<Self> {
+                &mut contents.$slab
+            }
+        }
+    )*};
+}
+
+unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in scores, List: List in lists);
 
 /// The content of a key, for readers.
 #[derive(Clone, Copy)]
@@ -128,38 +149,6 @@ impl Contents {
         }
     }
 
-    /// Returns a hash, if there is nothing else under its key.
-    pub(crate) fn hash_mut(&mut self, short: Short) -> Option<&mut Fields> {
-        match short {
-            Short::Elsewhere(Storage::Hash, cell) => self.hashes.get_mut(u32::from_le_bytes(cell)),
-            _ => None,
-        }
-    }
-
-    /// Returns a set, if there is nothing else under its key.
-    pub(crate) fn set_mut(&mut self, short: Short) -> Option<&mut Members> {
-        match short {
-            Short::Elsewhere(Storage::Set, cell) => self.sets.get_mut(u32::from_le_bytes(cell)),
-            _ => None,
-        }
-    }
-
-    /// Returns a sorted set, if there is nothing else under its key.
-    pub(crate) fn scores_mut(&mut self, short: Short) -> Option<&mut SortedSet> {
-        match short {
-            Short::Elsewhere(Storage::SortedSet, cell) => self.scores.get_mut(u32::from_le_bytes(cell)),
-            _ => None,
-        }
-    }
-
-    /// Returns a list, if there is nothing else under its key.
-    pub(crate) fn list_mut(&mut self, short: Short) -> Option<&mut List> {
-        match short {
-            Short::Elsewhere(Storage::List, cell) => self.lists.get_mut(u32::from_le_bytes(cell)),
-            _ => None,
-        }
-    }
-
     /// Stores the sums of a counter's writers.
     pub(crate) fn insert_tallies(&mut self, tallies: &[Packed]) -> Short {
         let (form, cell) = match *tallies {
@@ -172,49 +161,35 @@ impl Contents {
         Short::Elsewhere(form, cell.to_le_bytes())
     }
 
+    /// Returns the content of one type, if there is nothing else under its key.
+    pub(super) fn part_mut<T: Unboxed>(&mut self, short: Short) -> Option<&mut T> {
+        match short {
+            Short::Elsewhere(storage, cell) if storage == T::STORAGE => {
+                T::slab(self).get_mut(u32::from_le_bytes(cell))
+            }
+            _ => None,
+        }
+    }
+
+    /// Stores the content of one type without an object.
+    pub(super) fn insert_part<T: Unboxed>(&mut self, part: T) -> Short {
+        Short::Elsewhere(T::STORAGE, T::slab(self).insert(part).to_le_bytes())
+    }
+
     /// Stores an object, in a more compact form if that is possible.
     pub(crate) fn insert(&mut self, mut object: Box<Object>) -> Short {
         if let Some(tallies) = object.tallies() {
             return self.insert_tallies(&tallies);
         }
-        let kind = object.only_part();
-        if kind == Some(Kind::Hash)
-            && let Some(fields) = object.parts.find_mut()
-        {
-            return self.insert_hash(std::mem::take(fields));
-        }
-        if kind == Some(Kind::Set)
-            && let Some(members) = object.parts.find_mut()
-        {
-            return self.insert_set(std::mem::take(members));
-        }
-        if kind == Some(Kind::SortedSet)
-            && let Some(scores) = object.parts.find_mut()
-        {
-            return self.insert_scores(std::mem::take(scores));
-        }
-        if kind == Some(Kind::List)
-            && let Some(list) = object.parts.find_mut()
-        {
-            return self.insert_list(std::mem::take(list));
+        let is_alone = object.only_part().is_some();
+        match object.parts.iter_mut().next().filter(|_| is_alone) {
+            Some(AnyPart::Hash(part)) => return self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::Set(part)) => return self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::SortedSet(part)) => return self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::List(part)) => return self.insert_part(std::mem::take(&mut **part)),
+            _ => {}
         }
         Short::Elsewhere(Storage::Object, self.objects.insert(Some(object)).to_le_bytes())
-    }
-
-    pub(crate) fn insert_hash(&mut self, fields: Fields) -> Short {
-        Short::Elsewhere(Storage::Hash, self.hashes.insert(fields).to_le_bytes())
-    }
-
-    pub(crate) fn insert_set(&mut self, members: Members) -> Short {
-        Short::Elsewhere(Storage::Set, self.sets.insert(members).to_le_bytes())
-    }
-
-    pub(crate) fn insert_scores(&mut self, scores: SortedSet) -> Short {
-        Short::Elsewhere(Storage::SortedSet, self.scores.insert(scores).to_le_bytes())
-    }
-
-    pub(crate) fn insert_list(&mut self, list: List) -> Short {
-        Short::Elsewhere(Storage::List, self.lists.insert(list).to_le_bytes())
     }
 
     /// Frees what an entry of the table refers to.
@@ -372,7 +347,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the same string, for readers of its length or of a part.
+    /// Returns the string, for readers of its length or of a part.
     pub(crate) fn text(self, incarnations: &Incarnations) -> Option<Text<'a>> {
         let changed = self.object().and_then(|object| object.scalar.changed_text(incarnations));
         changed.or_else(|| self.shown(incarnations).to_bytes().map(Text::Whole))
@@ -407,10 +382,10 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the content with a range of cells, for a snapshot of the store.
-    pub(crate) fn copied(self, cells: &Range<u32>) -> Image<'a> {
+    pub(crate) fn image(self, cells: &Range<u32>) -> Image<'a> {
         let rest = Image::default();
         match self {
-            Self::Object(object) => object.copied(cells),
+            Self::Object(object) => object.image(cells),
             Self::Tallies(tallies) => Image { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
             Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
             Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
@@ -418,7 +393,7 @@ impl<'a> Content<'a> {
         }
     }
 
-    /// Returns the rest of this content, if there is any.
+    /// Returns what format 5 has added to the image of a range of cells, if there is any.
     pub(crate) fn more_image(self, cells: &Range<u32>, incarnations: &Incarnations) -> Option<MoreImage<'a>> {
         let part = match self {
             Self::Object(object) => return object.more_image(cells, incarnations),

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde_bytes::Bytes;
 
 use super::expiries::NEVER;
-use super::object::Object;
+use super::object::{Env, Object};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::ordered;
 use crate::types::change::FreedIncrements;
@@ -85,42 +85,43 @@ impl Object {
     }
 
     /// Sets the older values aside if the next value is written after an expiry.
-    pub(crate) fn begin(&mut self, dot: Dot, incarnations: &Incarnations, seed: u64) {
+    pub(crate) fn begin(&mut self, dot: Dot, env: Env<'_>) {
         if self.expiries.next(0) == NEVER {
             return;
         }
-        let until = self.expiries.last(self.expiries.written(incarnations).at(dot));
+        let until = self.expiries.last(self.expiries.written(env.incarnations).at(dot));
         if until > self.hidden_until() {
-            let (scalar, parts) = (std::mem::take(&mut self.scalar), std::mem::take(&mut self.parts));
+            let scalar = std::mem::take(&mut self.scalar);
+            let parts = std::mem::take(&mut self.parts);
             let mut content = Self { scalar, parts, ..Self::default() };
             if let Some(mut older) = self.expired.take() {
                 std::mem::swap(&mut content, &mut older.content);
-                content.join(older.content, seed);
+                content.join(older.content, env.seed);
             }
             self.expired = Some(Box::new(Expired { until, content }));
         }
     }
 
     /// Sets aside what belongs there after the expiries have changed. Returns false if all values have stayed where they were.
-    pub(crate) fn arrange(&mut self, incarnations: &Incarnations, seed: u64) -> bool {
+    pub(crate) fn arrange(&mut self, env: Env<'_>) -> bool {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
         }
-        let mut until = self.expiries.last(self.expiries.latest(incarnations));
+        let mut until = self.expiries.last(self.expiries.latest(env.incarnations));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
         if let Some(expired) = self.expired.take() {
-            self.join(expired.content, seed);
+            self.join(expired.content, env.seed);
         }
         while until > 0 {
-            let written = self.expiries.written(incarnations);
-            let content = self.split_off(&|dot| written.at(dot) < until, seed);
+            let written = self.expiries.written(env.incarnations);
+            let content = self.split_off(&|dot| written.at(dot) < until, env.seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
                 break;
             }
-            self.join(content, seed);
+            self.join(content, env.seed);
             until = self.expiries.last(until - 1);
         }
         true
@@ -134,8 +135,7 @@ impl Object {
 
     /// Returns true if a change is part of the content for which `test` is true.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        let expired = self.expired.as_ref().is_some_and(|expired| expired.content.scalar.has(test));
-        expired || self.scalar.has(test) || self.all_parts().any(|part| part.has(test))
+        self.strings().any(|string| string.has(test)) || self.all_parts().any(|part| part.has(test))
     }
 
     /// Returns this object, and the one with the values that are set aside.
@@ -145,7 +145,7 @@ impl Object {
 
     /// Returns the string, and the one that is set aside.
     pub(crate) fn strings(&self) -> impl Iterator<Item = &Scalar> {
-        std::iter::once(&self.scalar).chain(self.expired.iter().map(|expired| &expired.content.scalar))
+        self.with_expired().map(|object| &object.scalar)
     }
 
     pub(crate) fn strings_mut(&mut self) -> impl Iterator<Item = &mut Scalar> {
@@ -167,22 +167,18 @@ impl Object {
     }
 
     /// Changes the string, or a field of the hash.
-    pub(crate) fn change_scalar(
-        &mut self,
-        at: &Target<'_>,
-        (incarnations, seed): (&Incarnations, u64),
-        change: impl FnOnce(&mut Scalar),
-    ) {
-        let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, seed, change) };
-        let (written, until) = (self.expiries.written(incarnations), expired.until);
+    pub(crate) fn change_scalar(&mut self, at: &Target<'_>, env: Env<'_>, change: impl FnOnce(&mut Scalar)) {
+        let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, env.seed, change) };
+        let written = self.expiries.written(env.incarnations);
+        let until = expired.until;
         let mut old = Scalar::default();
-        expired.content.with_scalar(at, seed, |scalar| old = std::mem::take(scalar));
-        self.with_scalar(at, seed, |scalar| {
+        expired.content.with_scalar(at, env.seed, |scalar| old = std::mem::take(scalar));
+        self.with_scalar(at, env.seed, |scalar| {
             scalar.join(std::mem::take(&mut old));
             change(scalar);
             old = scalar.split_off(&|dot| written.at(dot) < until);
         });
-        expired.content.with_scalar(at, seed, |scalar| *scalar = old);
+        expired.content.with_scalar(at, env.seed, |scalar| *scalar = old);
         self.expired = Some(expired);
     }
 
@@ -194,34 +190,26 @@ impl Object {
     }
 
     /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
-    pub(crate) fn change_parts(
-        &mut self,
-        (incarnations, seed): (&Incarnations, u64),
-        change: impl FnOnce(&mut Parts),
-    ) {
+    pub(crate) fn change_parts(&mut self, env: Env<'_>, change: impl FnOnce(&mut Parts)) {
         let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
-        let (written, until) = (self.expiries.written(incarnations), expired.until);
-        self.parts.join(std::mem::take(&mut expired.content.parts), seed);
+        let written = self.expiries.written(env.incarnations);
+        let until = expired.until;
+        self.parts.join(std::mem::take(&mut expired.content.parts), env.seed);
         change(&mut self.parts);
-        expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, seed);
+        expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, env.seed);
         self.expired = Some(expired);
     }
 
-    pub(crate) fn add_members(
-        &mut self,
-        members: &[&Bytes],
-        author: &Author<'_>,
-        (incarnations, seed): (&Incarnations, u64),
-    ) {
+    pub(crate) fn add_members(&mut self, members: &[&Bytes], author: &Author<'_>, env: Env<'_>) {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
-            if self.expiries.written(incarnations).at(author.dot) < expired.until {
+            if self.expiries.written(env.incarnations).at(author.dot) < expired.until {
                 std::mem::swap(&mut parts, &mut others);
             }
             remove_members(others, members, author);
         }
-        parts.get_mut::<Members>(seed).add(author, members, seed);
+        parts.get_mut::<Members>(env.seed).add(author, members, env.seed);
     }
 
     pub(crate) fn remove_members(&mut self, members: &[&Bytes], author: &Author<'_>) {
@@ -237,12 +225,12 @@ impl Object {
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
         increments: &[FreedIncrements<'_>],
-        (incarnations, seed): (&Incarnations, u64),
+        env: Env<'_>,
     ) {
         let expired = self.expired.take();
-        self.free_here(is_old, author, increments, (incarnations, seed));
+        self.free_here(is_old, author, increments, env);
         self.expired = expired.map(|mut expired| {
-            expired.content.free_here(is_old, author, increments, (incarnations, seed));
+            expired.content.free_here(is_old, author, increments, env);
             expired
         });
     }
@@ -252,19 +240,19 @@ impl Object {
         is_old: &dyn Fn(Dot) -> bool,
         author: &Author<'_>,
         increments: &[FreedIncrements<'_>],
-        (incarnations, seed): (&Incarnations, u64),
+        env: Env<'_>,
     ) {
-        let mut old = self.split_off(is_old, seed);
+        let mut old = self.split_off(is_old, env.seed);
         old.scalar.clear(author, &[]);
         old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
         old.parts.tidy();
-        self.join(old, seed);
+        self.join(old, env.seed);
         for (field, (incarnation, last), total) in increments {
             let at = Target { key: Bytes::new(&[]), field: *field };
             if let Some(incarnation) =
-                incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
+                env.incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
             {
-                self.with_scalar(&at, seed, |scalar| scalar.remove_increments(incarnation, *last, total));
+                self.with_scalar(&at, env.seed, |scalar| scalar.remove_increments(incarnation, *last, total));
             }
         }
     }

@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 
 use super::Keyspace;
 use super::content::{Content, Short};
+use super::object::Env;
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
@@ -45,7 +46,8 @@ impl Keyspace {
             self.pending.extend(is_new.then_some((cell, 0)));
             return is_new.then_some(sum);
         };
-        let (before, was_pending) = (own.total(), own.is_pending());
+        let before = own.total();
+        let was_pending = own.is_pending();
         own.set(Dot::PENDING, before.checked_add(by)?)?;
         if !was_pending {
             self.pending.push((cell, before));
@@ -73,13 +75,16 @@ impl Keyspace {
         (incarnations, format): (&Incarnations, u8),
     ) {
         let cell = self.find_or_insert(key);
-        let (mut before, mut total, mut was_pending) = (Number::ZERO, by.clone(), false);
-        let seed = self.seed;
+        let mut before = Number::ZERO;
+        let mut total = by.clone();
+        let mut was_pending = false;
+        let env = Env { incarnations, seed: self.seed };
         self.change(cell, |object| {
             let dot = Dot::new(me, Dot::PENDING);
-            object.begin(dot, incarnations, seed);
+            object.begin(dot, env);
             if let Some(increments) = object.own_increments(&Target::key(key), me) {
-                (before, total) = (increments.total.clone(), increments.total.plus(by).fitted(format));
+                before = increments.total.clone();
+                total = before.plus(by).fitted(format);
                 was_pending = increments.last == dot;
             }
             object.scalar.increment(dot, total.clone(), by, object.expiries.mark_of(me));
@@ -176,7 +181,8 @@ impl Keyspace {
         number: u64,
     ) -> Option<(Vec<u8>, Number)> {
         let (name, short) = self.table.entry_mut(cell)?;
-        let (name, dot) = (name.to_vec(), Dot::new(me, number));
+        let name = name.to_vec();
+        let dot = Dot::new(me, number);
         if let Some(object) = self.contents.object_mut(*short) {
             return Some((name, object.scalar.number_increments(dot)?));
         }

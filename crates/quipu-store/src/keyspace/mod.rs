@@ -35,7 +35,7 @@ use content::{Contents, Short};
 pub(crate) use expiries::{Expiry, NEVER};
 use ids::CountersWithIds;
 use moves::Moves;
-pub(crate) use object::{Image, MoreImage, Object};
+pub(crate) use object::{Env, Image, MoreImage, Object};
 pub(crate) use rdb::put_content;
 pub(crate) use uses::Measure;
 use uses::Uses;
@@ -77,12 +77,12 @@ pub struct Keyspace {
     expired: u64,
     /// The expiry and cell of each key that has an expiry.
     expiries: BTreeSet<(u64, u32)>,
-    /// The same for keys with newer values than those that the expiry hides, or with marks.
+    /// The [cleanup time](Object::cleanup_time) and cell of each key with newer values than those that an expiry hides, or with marks.
     mixed: BTreeSet<(u64, u32)>,
     with_ids: CountersWithIds,
     /// The cells of the counters whose latest increments by this site are not in a frame yet, with the sum before these increments.
     pending: Vec<(u32, i64)>,
-    /// The same if a sum is no integer of 64 bits.
+    /// The cells and earlier sums of counters with pending increments whose sum is no integer of 64 bits.
     fractions: Vec<(u32, Number)>,
     /// The cells of the keys of the next commands, and that of the current one.
     ahead: Vec<u32>,
@@ -147,9 +147,11 @@ impl Keyspace {
 
     /// Counts at most `max` further keys whose expiry has passed.
     pub(crate) fn count_hidden(&mut self, max: usize) {
-        let (mut last, end) = (self.counted, (self.now, u32::MAX));
+        let mut last = self.counted;
+        let end = (self.now, u32::MAX);
         let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
-        let (mut counts, mut expired) = (self.counts, 0);
+        let mut counts = self.counts;
+        let mut expired = 0;
         for next in due.by_ref().take(max) {
             if let Some((name, _)) = self.at(next.1).filter(|(_, content)| content.is_alive()) {
                 counts[usize::from(place_of(name))].hidden += 1;
@@ -267,10 +269,10 @@ impl Keyspace {
     ) {
         let cell = self.find(change.key()).unwrap_or_else(|| {
             let new = match change.part() {
-                Some(Kind::Hash) => self.contents.insert_hash(Fields::default()),
-                Some(Kind::Set) => self.contents.insert_set(Members::default()),
-                Some(Kind::SortedSet) => self.contents.insert_scores(SortedSet::default()),
-                Some(Kind::List) => self.contents.insert_list(List::default()),
+                Some(Kind::Hash) => self.contents.insert_part(Fields::default()),
+                Some(Kind::Set) => self.contents.insert_part(Members::default()),
+                Some(Kind::SortedSet) => self.contents.insert_part(SortedSet::default()),
+                Some(Kind::List) => self.contents.insert_part(List::default()),
                 _ => self.contents.insert(Box::default()),
             };
             self.insert(change.key(), new)
@@ -278,26 +280,30 @@ impl Keyspace {
         if self.apply_to_part(cell, change, author, incarnations).is_some() {
             return;
         }
-        let (seed, now) = (self.seed, self.now);
-        let (mut needs_care, mut is_moved, mut lazy_free) =
-            (false, false, std::mem::take(&mut self.lazy_free));
+        let env = Env { incarnations, seed: self.seed };
+        let now = self.now;
+        let mut has_leftovers = false;
+        let mut is_moved = false;
+        let mut lazy_free = std::mem::take(&mut self.lazy_free);
         self.change(cell, |object| {
-            if change.removes_key() {
-                object.remove_large(author, incarnations, &mut lazy_free);
+            // Large parts of which the author had seen everything are freed later, and not entry by entry.
+            let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
+            if is_large && author.has_seen_all(incarnations) {
+                object.parts.remove_large(&mut lazy_free);
             }
             let has_cells = object.all_parts().any(|part| part.end() > 1);
-            is_moved = object.apply(change, author, incarnations, seed) && has_cells && !object.is_empty();
+            is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
             if author.dot.incarnation() != me {
                 // Without times, no expiry hides only a part of a key.
                 let passed = if incarnations.latest_time() == 0 { 0 } else { object.passed(now) };
-                needs_care = object.has_leftovers(me, passed);
+                has_leftovers = object.has_leftovers(me, passed);
             }
         });
         self.lazy_free = lazy_free;
         if is_moved {
             self.moves.note(cell);
         }
-        if needs_care {
+        if has_leftovers {
             leftovers.push(change.key().to_vec());
         }
     }
@@ -313,22 +319,22 @@ impl Keyspace {
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
         let (was_shown, part): (_, &dyn Part) = if let Some(field) = change.field() {
-            let fields = self.contents.hash_mut(short)?;
+            let fields = self.contents.part_mut::<Fields>(short)?;
             let was_shown = fields.is_shown();
             fields.apply_to(field, change, author, (incarnations, self.seed));
             (was_shown, fields)
         } else if let Change::Part { change: AnyChange::List(change), .. } = change {
-            let list = self.contents.list_mut(short)?;
+            let list = self.contents.part_mut::<List>(short)?;
             let was_shown = list.is_shown();
             list.apply(change, author, (incarnations, 0));
             (was_shown, list)
         } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
-            let scores = self.contents.scores_mut(short)?;
+            let scores = self.contents.part_mut::<SortedSet>(short)?;
             let was_shown = scores.is_shown();
             scores.apply_growing(change, author, (incarnations, 0), self.seed);
             (was_shown, scores)
         } else {
-            let set = self.contents.set_mut(short)?;
+            let set = self.contents.part_mut::<Members>(short)?;
             let was_shown = set.is_shown();
             match change {
                 Change::Add { members, .. } => set.add(author, members, self.seed),
@@ -337,7 +343,8 @@ impl Keyspace {
             }
             (was_shown, set)
         };
-        let (is_shown, is_empty) = (part.is_shown(), part.is_empty());
+        let is_shown = part.is_shown();
+        let is_empty = part.is_empty();
         if was_shown != is_shown {
             let count = self.count_of(change.key());
             count.alive = count.alive + usize::from(is_shown) - usize::from(was_shown);
@@ -363,17 +370,20 @@ impl Keyspace {
         let Some((name, short)) = self.table.entry_mut(cell) else { return };
         let place = usize::from(place_of(name));
         let mut object = self.contents.take(*short);
-        let (was_alive, expiry) = (object.kind().is_some(), object.expiry());
+        let was_alive = object.kind().is_some();
+        let expiry = object.expiry();
         let was_hidden = was_alive && (expiry, cell) <= self.counted;
         let cleanup_time = object.cleanup_time();
         change(&mut object);
-        let (is_alive, new_expiry) = (object.kind().is_some(), object.expiry());
+        let is_alive = object.kind().is_some();
+        let new_expiry = object.expiry();
         let is_hidden = is_alive && (new_expiry, cell) <= self.counted;
         if (was_alive, was_hidden, expiry) != (is_alive, is_hidden, new_expiry) {
             let count = &mut self.counts[place];
             count.alive = count.alive + usize::from(is_alive) - usize::from(was_alive);
             count.hidden = count.hidden + usize::from(is_hidden) - usize::from(was_hidden);
-            let (before, after) = (expiry != NEVER, new_expiry != NEVER);
+            let before = expiry != NEVER;
+            let after = new_expiry != NEVER;
             count.expiring = count.expiring + usize::from(after) - usize::from(before);
         }
         if expiry != new_expiry {

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
-use crate::collections::LazyFree;
 use crate::collections::block::COPIED;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
@@ -33,6 +32,14 @@ pub(crate) struct Object {
     pub(crate) expiries: Expiries,
     /// Values that an expiry hides while newer ones are shown.
     pub(crate) expired: Option<Box<Expired>>,
+}
+
+/// What a change of an object needs from its store.
+#[derive(Clone, Copy)]
+pub(crate) struct Env<'a> {
+    pub(crate) incarnations: &'a Incarnations,
+    /// The seed of the hashes in new parts.
+    pub(crate) seed: u64,
 }
 
 /// The encoding of an object, or of a part of one, in a snapshot of the store. This is all that format 4 knows.
@@ -163,23 +170,17 @@ impl Object {
 
 /// Changes.
 impl Object {
-    /// Applies a change. Hashes of new parts depend on `seed`. Returns true if earlier entries may be in other cells now.
-    pub(crate) fn apply(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        seed: u64,
-    ) -> bool {
+    /// Applies a change.  Returns true if earlier entries may be in other cells now.
+    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
         if change.writes() {
-            self.begin(author.dot, incarnations, seed);
+            self.begin(author.dot, env);
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
-        self.apply_to_values(change, author, incarnations, seed);
-        self.apply_to_expiries(change, author, incarnations);
+        self.apply_to_values(change, author, env);
+        self.apply_to_expiries(change, author, env.incarnations);
         self.tidy();
         if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
-            is_moved |= self.arrange(incarnations, seed);
+            is_moved |= self.arrange(env);
         }
         is_moved
     }
@@ -194,126 +195,96 @@ impl Object {
             return false;
         };
         *expiry = Expiry { dot, since, until: NEVER };
-        (write.dot, write.at) = (dot, at);
+        write.dot = dot;
+        write.at = at;
         write.value.set(value);
         true
     }
 
-    fn apply_to_values(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        seed: u64,
-    ) {
-        let context = (incarnations, seed);
+    fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
         match change {
             Change::Increment { at, .. }
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
                 let mark = self.expiries.mark_of(author.dot.incarnation());
-                self.change_scalar(at, context, |scalar| scalar.apply(change, author, incarnations, mark));
+                self.change_scalar(at, env, |scalar| scalar.apply(change, author, env.incarnations, mark));
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
-                    let sums = known_sums(seen, incarnations);
+                    let sums = known_sums(seen, env.incarnations);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
             Change::DropOwn { .. } => {
                 self.change_all_parts(|part| part.drop_leftovers(author.dot.incarnation()));
             }
-            Change::Add { members, .. } => self.add_members(members, author, context),
+            Change::Add { members, .. } => self.add_members(members, author, env),
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Sketch { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
                 let mark = self.expiries.mark_of(author.dot.incarnation());
-                self.change_parts(context, |parts| {
-                    parts.get_mut::<Shares>(seed).add(author.dot, &registers, mark);
+                self.change_parts(env, |parts| {
+                    parts.get_mut::<Shares>(env.seed).add(author.dot, &registers, mark);
                 });
             }
-            _ => self.apply_newer(change, author, context),
-        }
-    }
-
-    /// Removes the large parts of a key that an author removes, if the author had seen all of them. Their memory is freed
-    /// later.
-    pub(crate) fn remove_large(
-        &mut self,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        lazy_free: &mut LazyFree,
-    ) {
-        if self.parts.iter().any(|part| part.is_large()) && author.has_seen_all(incarnations) {
-            self.parts.remove_large(lazy_free);
+            _ => self.apply_newer(change, author, env),
         }
     }
 
     /// Applies a change of a kind that format 5 has added.
-    fn apply_newer(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        (incarnations, seed): (&Incarnations, u64),
-    ) {
-        let context = (incarnations, seed);
+    fn apply_newer(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
         match change {
             Change::Part { change, .. } => {
+                let mark = self.expiries.mark_of(author.dot.incarnation());
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
-                    let (key, mark) = (Target::key(&[]), self.expiries.mark_of(author.dot.incarnation()));
                     let increment = |scalar: &mut Scalar| {
-                        scalar.increment(author.dot, total.clone(), &(*by).into(), mark)
+                        scalar.increment(author.dot, total.clone(), &(*by).into(), mark);
                     };
-                    self.change_scalar_dyn(&key, context, &increment);
+                    self.change_scalar_dyn(&Target::key(&[]), env, &increment);
                 }
-                let around = (incarnations, self.expiries.mark_of(author.dot.incarnation()));
-                let written = self.expiries.written(incarnations);
+
+                let written = self.expiries.written(env.incarnations);
                 let until = self.hidden_until();
                 let is_old = |dot: Dot| written.at(dot) < until;
                 let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
-                self.parts.apply(older, change, author, around, seed);
+                self.parts.apply(older, change, author, (env.incarnations, mark), env.seed);
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
-                let (sums, base) = (known_sums(seen, incarnations), base.dot(author.dot, incarnations));
-                let (patch, own) =
-                    ((usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]), own_sums(&sums));
-                let at = Target::key(key);
-                self.change_scalar_dyn(&at, context, &|scalar| {
+                let sums = known_sums(seen, env.incarnations);
+                let base = base.dot(author.dot, env.incarnations);
+                let patch = (usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]);
+                let own = own_sums(&sums);
+                self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
                     scalar.patch(author, *time, base, patch, &own);
                 });
                 self.change_all_parts(|part| part.clear(author, &sums));
             }
             Change::Bit { key, at, digit } => {
-                let key = Target::key(key);
-                self.change_scalar_dyn(&key, context, &|scalar| {
-                    scalar.set_bit(author, *at, *digit, incarnations.settled());
+                self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
+                    scalar.set_bit(author, *at, *digit, env.incarnations.settled());
                 });
             }
             Change::Value { key, of: (incarnation, number), value } => {
-                if let Some(incarnation) = incarnations.find(*incarnation) {
+                if let Some(incarnation) = env.incarnations.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
-                    self.change_scalar_dyn(&Target::key(key), context, &|scalar| scalar.state(dot, value));
+                    self.change_scalar_dyn(&Target::key(key), env, &|scalar| scalar.state(dot, value));
                 }
             }
             Change::Free { from, until, marks, increments, .. } => {
                 let is_marked = |dot: Dot| {
-                    let (incarnation, number) = incarnations.wire_id(dot);
+                    let (incarnation, number) = env.incarnations.wire_id(dot);
                     marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
                 };
-                let is_old = |dot: Dot| (*from..*until).contains(&incarnations.time(dot)) && !is_marked(dot);
-                self.free(&is_old, author, increments, context);
+                let is_old =
+                    |dot: Dot| (*from..*until).contains(&env.incarnations.time(dot)) && !is_marked(dot);
+                self.free(&is_old, author, increments, env);
             }
             _ => {}
         }
     }
 
-    /// Changes a scalar through a trait object, so that the less frequent changes share one snapshot of the code.
-    fn change_scalar_dyn(
-        &mut self,
-        at: &Target<'_>,
-        context: (&Incarnations, u64),
-        change: &dyn Fn(&mut Scalar),
-    ) {
-        self.change_scalar(at, context, change);
+    /// Changes a scalar through a trait object, so that the less frequent changes share one copy of the code.
+    fn change_scalar_dyn(&mut self, at: &Target<'_>, env: Env<'_>, change: &dyn Fn(&mut Scalar)) {
+        self.change_scalar(at, env, change);
     }
 
     fn apply_to_expiries(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
@@ -351,7 +322,8 @@ pub(crate) fn chunk_of<'a>(
 ) -> (Option<u32>, usize) {
     let end = parts.clone().map(Part::end).max().unwrap_or(0);
     let end = u32::try_from(end).unwrap_or(u32::MAX);
-    let (mut until, mut size) = (from, if from == 0 { rest } else { 0 });
+    let mut until = from;
+    let mut size = if from == 0 { rest } else { 0 };
     while until < end && (until == from || size < room) {
         size += parts.clone().map(|part| part.size_at(until)).sum::<usize>();
         until += 1;
@@ -359,7 +331,7 @@ pub(crate) fn chunk_of<'a>(
     ((until < end).then_some(until), size)
 }
 
-/// Copies of the store.
+/// Snapshots.
 impl Object {
     /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
     pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
@@ -368,7 +340,7 @@ impl Object {
 
     /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
     /// all there is.
-    pub(crate) fn copied(&self, cells: &Range<u32>) -> Image<'_> {
+    pub(crate) fn image(&self, cells: &Range<u32>) -> Image<'_> {
         let rest = (cells.start == 0).then_some(self);
         Image {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
@@ -379,7 +351,7 @@ impl Object {
         }
     }
 
-    /// Returns the rest of this content, if there is any.
+    /// Returns what format 5 has added to the image of a range of cells, if there is any.
     pub(crate) fn more_image(
         &self,
         cells: &Range<u32>,
@@ -408,12 +380,12 @@ impl Object {
     /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
     pub(crate) fn restore(
         &mut self,
-        snapshot: Image<'_>,
+        image: Image<'_>,
         more: Option<MoreImage<'_>>,
         name: &impl Fn(Dot) -> Dot,
-        (incarnations, seed): (&Incarnations, u64),
+        env: Env<'_>,
     ) {
-        let Image { scalar, fields, members, sketches, expiries } = snapshot;
+        let Image { scalar, fields, members, sketches, expiries } = image;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
@@ -421,36 +393,54 @@ impl Object {
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
         for (at, (dot, until)) in expiries.into_iter().enumerate() {
             let dot = name(dot);
-            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, incarnations));
+            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, env.incarnations));
             self.expiries.add(Expiry { dot, since, until });
         }
         let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
         let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
         let sketches = (!sketches.is_empty()).then_some(AnySnapshot::Sketch(sketches));
         for part in fields.into_iter().chain(members).chain(sketches) {
-            self.parts.restore(part, name, seed);
+            self.parts.restore(part, name, env.seed);
         }
         if let Some(MoreImage { parts, expired, bits: [bits, old_bits], .. }) = more {
             self.scalar.restore_bits(bits, name);
             for part in parts {
-                self.parts.restore(part, name, seed);
+                self.parts.restore(part, name, env.seed);
             }
             if let Some((scalar, parts)) = expired {
                 let mut old = Self { scalar: scalar.into_owned(), ..Self::default() };
                 old.scalar.rename(name);
                 old.scalar.restore_bits(old_bits, name);
                 for part in parts {
-                    old.parts.restore(part, name, seed);
+                    old.parts.restore(part, name, env.seed);
                 }
-                self.join(old, seed);
+                self.join(old, env.seed);
                 self.expired.get_or_insert_default();
             }
         }
         if let Some(expired) = self.expired.take() {
             // Chunks are made at different times, so all values are arranged anew.
-            self.join(expired.content, seed);
-            self.arrange(incarnations, seed);
+            self.join(expired.content, env.seed);
+            self.arrange(env);
         }
+        self.tidy();
+    }
+
+    /// Adds the content that another store has under the same key.
+    pub(crate) fn merge(&mut self, mut other: Self, sides: &Sides, env: Env<'_>) {
+        for object in [&mut *self, &mut other] {
+            if let Some(expired) = object.expired.take() {
+                object.join(expired.content, env.seed);
+            }
+        }
+        self.scalar = self.scalar.merged(&other.scalar, sides);
+        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (env.incarnations, env.seed));
+        let ours = std::mem::take(&mut self.expiries);
+        let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
+        for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
+            self.expiries.add(expiry);
+        }
+        self.arrange(env);
         self.tidy();
     }
 
@@ -463,29 +453,4 @@ impl Object {
 
 const fn untimed(expiry: &Expiry) -> (Dot, u64) {
     (expiry.dot, expiry.until)
-}
-
-impl Object {
-    /// Adds the content that another store has under the same key.
-    pub(crate) fn merge(
-        &mut self,
-        mut other: Self,
-        sides: &Sides,
-        (incarnations, seed): (&Incarnations, u64),
-    ) {
-        for object in [&mut *self, &mut other] {
-            if let Some(expired) = object.expired.take() {
-                object.join(expired.content, seed);
-            }
-        }
-        self.scalar = self.scalar.merged(&other.scalar, sides);
-        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (incarnations, seed));
-        let ours = std::mem::take(&mut self.expiries);
-        let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
-        for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
-            self.expiries.add(expiry);
-        }
-        self.arrange(incarnations, seed);
-        self.tidy();
-    }
 }

@@ -66,19 +66,10 @@ impl Uses {
         }
     }
 
-    /// Returns the same settings for a table whose keys are all new.
+    /// Returns these settings without any stamps, for a table whose keys are all new.
     pub(super) fn renewed(&mut self, now: u64) -> Self {
         let rng = self.rng.fork();
-        Self {
-            measure: self.measure,
-            factor: self.factor,
-            decay: self.decay,
-            is_no_touch: self.is_no_touch,
-            began: now,
-            blocks: Vec::new(),
-            recently_read: Vec::new(),
-            rng,
-        }
+        Self { began: now, blocks: Vec::new(), recently_read: Vec::new(), rng, ..*self }
     }
 
     fn stamp(&self, cell: u32) -> u32 {
@@ -92,7 +83,8 @@ impl Uses {
     }
 
     fn set(&mut self, cell: u32, stamp: u32) {
-        let (at, cell) = (cell as usize / BLOCK, cell as usize % BLOCK);
+        let at = cell as usize / BLOCK;
+        let cell = cell as usize % BLOCK;
         if at >= self.blocks.len() {
             self.blocks.resize(at + 1, Vec::new());
         }
@@ -258,7 +250,8 @@ impl Keyspace {
 
     /// Sets `lfu-log-factor` and `lfu-decay-time`.
     pub const fn set_counting(&mut self, [factor, decay]: [u32; 2]) {
-        (self.uses.factor, self.uses.decay) = (factor, decay);
+        self.uses.factor = factor;
+        self.uses.decay = decay;
     }
 
     /// Makes the next commands leave the idle time and the frequency of their keys unchanged, as `CLIENT NO-TOUCH` does.

@@ -3,7 +3,8 @@
 /// Returns true if a pattern of `KEYS` matches the whole text: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape a
 /// character. Takes at most (pattern · text) steps for any pattern.
 pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
-    let (mut at, mut from) = (0, 0);
+    let mut at = 0;
+    let mut from = 0;
     // The positions to resume from if the pattern after the last star does not match: after the star, one character
     // later.
     let mut retry = None;
@@ -40,7 +41,7 @@ fn one(pattern: &[u8], character: u8) -> Option<usize> {
     }
 }
 
-/// Does the same for a class, after its `[`. Without a closing bracket the class ends with the pattern, as in Redis.
+/// Matches a character against a class, after its `[`. Without a closing bracket the class ends with the pattern, as in Redis.
 fn class(pattern: &[u8], character: u8) -> Option<usize> {
     let (negated, mut at) = if pattern.first() == Some(&b'^') { (true, 1) } else { (false, 0) };
     let mut found = false;

@@ -62,7 +62,7 @@ impl<'a> Scan<'a> {
         Ok(scan)
     }
 
-    /// Returns the same scan from its beginning.
+    /// Returns this scan from its beginning.
     pub(crate) const fn restarted(self) -> Self {
         Self { from: 0, ..self }
     }

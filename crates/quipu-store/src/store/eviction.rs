@@ -2,7 +2,7 @@
 //!
 //! An eviction is a `DEL` by this site: it removes, at all sites, what this one had seen. A site cannot drop a key only for itself,
 //! because sites with the same changes have the same content. So one that is full decides for the others as well, and takes care
-//! of what they need: sites tell each other which keys are read, a key counts as used when a change of another site arrives, and a
+//! of what they need: sites exchange which keys are read, a key counts as used when a change of another site arrives, and a
 //! write that this site had not seen stays.
 //!
 //! The candidates are found as in Redis. A few random keys are looked at for each eviction, and the best ones so far are
@@ -181,21 +181,15 @@ impl Eviction {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::{NodeName, ReplicaId};
-
     use super::*;
-    use crate::{Database, Replies, Store, execute};
+    use crate::Store;
+    use crate::testing::{old_store, say};
 
     fn store(policy: &str) -> Store {
-        let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
+        let mut store = old_store("s");
         store.set_time(1_000_000);
         store.set_policy(policy.parse().unwrap(), 5);
         store
-    }
-
-    fn call(store: &mut Store, line: &str) {
-        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        execute(store, Database::STORED, &args, &mut Replies::default());
     }
 
     /// Writes 1000 keys, half of them with expiries, uses every tenth again, and removes half of all.
@@ -204,11 +198,11 @@ mod tests {
         for key in 0..1000 {
             store.set_time(store.now() + 100);
             let expiry = if key % 2 == 0 { format!(" EX {}", 100_000 + key) } else { String::new() };
-            call(&mut store, &format!("SET {key} v{expiry}"));
+            say(&mut store, &format!("SET {key} v{expiry}"));
         }
         for _ in 0..100 {
             store.set_time(store.now() + 100);
-            (0..1000).step_by(10).for_each(|key| call(&mut store, &format!("GET {key}")));
+            (0..1000).step_by(10).for_each(|key| _ = say(&mut store, &format!("GET {key}")));
         }
         let names = (0..500).map_while(|_| store.evict());
         names.map(|name| std::str::from_utf8(&name).unwrap().parse().unwrap()).collect()
@@ -241,7 +235,7 @@ mod tests {
     #[test]
     fn memory_of_removed_keys_counts_as_free() {
         let mut store = store("allkeys-lru");
-        (0..40_000).for_each(|key| call(&mut store, &format!("INCR {key}")));
+        (0..40_000).for_each(|key| _ = say(&mut store, &format!("INCR {key}")));
         let spare = store.keys.spare_memory();
         (0..20_000).for_each(|_| _ = store.evict());
         assert!(store.keys.spare_memory() >= spare + 20_000 * 38);
@@ -252,7 +246,7 @@ mod tests {
         let mut store = store("allkeys-lru");
         for round in 0..500 {
             store.set_time(store.now() + 10_000);
-            (0..5).for_each(|key| call(&mut store, &format!("SET {key} v")));
+            (0..5).for_each(|key| _ = say(&mut store, &format!("SET {key} v")));
             assert!(store.evict().is_some(), "round {round}");
         }
     }

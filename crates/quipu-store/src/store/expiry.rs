@@ -63,7 +63,8 @@ pub(super) fn kept_expiries(
     since: u64,
     until: u64,
 ) -> Option<Vec<u64>> {
-    let (written, passed) = (object.expiries.written(incarnations), object.passed(until));
+    let written = object.expiries.written(incarnations);
+    let passed = object.passed(until);
     let is_new = |dot| incarnations.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
     let goes = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);

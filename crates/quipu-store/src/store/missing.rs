@@ -58,12 +58,12 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 mod tests {
     use super::*;
     use crate::store::outbox::BUFFER;
+    use crate::testing::{call, old_store};
     use crate::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Store, execute};
 
     #[test]
     fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
-        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         let long = vec![b'x'; 1 << 20];
         let (mut head, mut frames) = (Vec::new(), Vec::new());
         for (format, max) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
@@ -75,7 +75,7 @@ mod tests {
                 &[b"SETRANGE", b"new", b"1000000", b"z"],
             ];
             for (index, args) in commands.into_iter().enumerate() {
-                execute(&mut paris, Database::STORED, args, &mut Replies::default());
+                call(&mut paris, args);
                 let frame = paris.take_frames().next().unwrap().bytes;
                 assert!(index == 0 || frame.len() < max, "{} bytes for {index}", frame.len());
                 assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
@@ -99,15 +99,14 @@ mod tests {
 
     #[test]
     fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
-        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(FORMAT);
         execute(&mut paris, Database::STORED, &[b"SET", b"k", &[b'x'; 2000]], &mut Replies::default());
         let first = paris.take_frames().next().unwrap().bytes;
         assert_eq!(tokyo.receive(&first), Ok(Receipt::Applied));
         paris.set_time(1);
-        execute(&mut paris, Database::STORED, &[b"APPEND", b"k", b"paris"], &mut Replies::default());
-        execute(&mut tokyo, Database::STORED, &[b"SET", b"k", b"tokyo"], &mut Replies::default());
+        call(&mut paris, &[b"APPEND", b"k", b"paris"]);
+        call(&mut tokyo, &[b"SET", b"k", b"tokyo"]);
         let patch = paris.take_frames().next().unwrap().bytes;
         tokyo.take_frames().for_each(drop);
         let mut snapshot =
@@ -124,14 +123,13 @@ mod tests {
 
     #[test]
     fn a_flush_removes_a_value_that_this_site_lacks() {
-        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(FORMAT);
         for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
-            execute(&mut paris, Database::STORED, &args, &mut Replies::default());
+            call(&mut paris, &args);
             let frame = paris.take_frames().next().unwrap().bytes;
             assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
-            execute(&mut tokyo, Database::STORED, &[b"FLUSHALL"], &mut Replies::default());
+            call(&mut tokyo, &[b"FLUSHALL"]);
             tokyo.take_frames().for_each(drop);
         }
         assert_eq!((tokyo.missing(), tokyo.dump().len()), (Vec::new(), 0));

@@ -409,9 +409,7 @@ impl Store {
     }
 
     /// Returns a warning for the operator if the number of starts is high.
-    ///
-    /// # Errors
-    /// The reason for which the site must not start.
+    /// Fails with the reason for which the site must not start.
     pub fn check_starts(&self) -> Result<Option<String>, String> {
         let starts = self.starts();
         if starts > MAX_STARTS {
@@ -437,9 +435,7 @@ impl Store {
 /// Reads.
 impl Store {
     /// Returns the database with a number.
-    ///
-    /// # Errors
-    /// The reason for which the database cannot be used.
+    /// Fails with the reason for which the database cannot be used.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database, &'static str> {
         let database = self.databases.get(number).ok_or("ERR DB index is out of range")?;
@@ -456,9 +452,8 @@ impl Store {
 
     /// Returns the number of keys that clients can see in the database with a number, and how many keys there have an expiry.
     pub fn keys_in(&self, number: usize) -> (usize, usize) {
-        let count =
-            |database| (self.len_of(database), self.keys.count_at(Database::place(database)).expiring);
-        self.databases.get(number).map_or((0, 0), count)
+        let Some(database) = self.databases.get(number) else { return (0, 0) };
+        (self.len_of(database), self.keys.count_at(database.place()).expiring)
     }
 
     /// Returns the number of keys that clients can see in a database.

@@ -180,9 +180,7 @@ impl Store {
     }
 
     /// Applies the changes of a frame, unless they are known or come too early.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    /// Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
@@ -247,9 +245,7 @@ impl Store {
 
     /// Applies a frame although something that its author had seen is lost everywhere. The store counts that as known from
     /// now on.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    /// Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
@@ -362,9 +358,7 @@ impl Store {
 
     /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames that its author
     /// had not seen, in the order in which they were applied.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the bytes are not a frame. The content is then unchanged.
+    /// Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
         let known = self.recent.with_frames(unseen);
         let before = std::mem::replace(&mut self.recent, known);

@@ -26,7 +26,7 @@ use crate::causal::{Dot, Incarnations, Times};
 use crate::database::RESERVED;
 use crate::format::TIMED;
 use crate::frame::{Frame, FrameError, check_format};
-use crate::keyspace::{Image, MoreImage, Object};
+use crate::keyspace::{Env, Image, MoreImage, Object};
 use crate::types::Change;
 
 /// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
@@ -119,9 +119,10 @@ impl Store {
                     break;
                 }
             }
-            (cell, part) = (cell + 1, 0);
+            cell += 1;
+            part = 0;
         }
-        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.copied(part)));
+        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.image(part)));
         let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = postcard::to_allocvec(&chunk).expect("a chunk has no part that cannot be encoded");
         let more = contents.iter().enumerate();
@@ -135,9 +136,7 @@ impl Store {
     }
 
     /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in [`Store::new`].
-    ///
-    /// # Errors
-    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_head`].
+    /// Fails if the bytes are not those of [`Store::snapshot_head`].
     pub fn restore(me: ReplicaId, seed: u64, head: &[u8]) -> Result<Self, FrameError> {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
@@ -162,9 +161,7 @@ impl Store {
     }
 
     /// Adds a chunk of the snapshot that this store was restored from.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
+    /// Fails if the bytes are not those of [`Store::snapshot_chunk`]. The content is then unchanged.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
         let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
@@ -186,7 +183,7 @@ impl Store {
                 if index > 0 || !chunk.continues {
                     *object = Object::default();
                 }
-                object.restore(snapshot, more, &name, (&self.incarnations, seed));
+                object.restore(snapshot, more, &name, Env { incarnations: &self.incarnations, seed });
             });
             self.missing.note(&self.keys, key);
         }
@@ -207,9 +204,7 @@ impl Store {
     }
 
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
-    ///
-    /// # Errors
-    /// [`FrameError`] if the two stores together have too many incarnations. The content is then unchanged.
+    /// Fails if the two stores together have too many incarnations. The content is then unchanged.
     pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
@@ -229,7 +224,9 @@ impl Store {
         for name in names {
             let mut theirs = Object::default();
             other.keys.restore(&name, |object| theirs = std::mem::take(object));
-            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, (&self.incarnations, seed)));
+            self.keys.restore(&name, |ours| {
+                ours.merge(theirs, &sides, Env { incarnations: &self.incarnations, seed });
+            });
             self.missing.note(&self.keys, &name);
         }
         self.read_reserved();

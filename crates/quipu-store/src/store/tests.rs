@@ -15,7 +15,8 @@ use quipu_crdt::NodeName;
 
 use super::outbox::MAX_FRAME;
 use super::*;
-use crate::{Cursor, FORMAT, Frame, Replies, Reply, execute};
+use crate::testing::{pass, say as call};
+use crate::{Cursor, FORMAT, Frame, Reply};
 
 const SITES: usize = 3;
 
@@ -43,13 +44,6 @@ struct Cluster {
     made: Vec<Vec<usize>>,
     history: History,
     rng: fastrand::Rng,
-}
-
-fn call(store: &mut Store, line: &str) -> Reply {
-    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let mut replies = Replies::default();
-    execute(store, Database::STORED, &args, &mut replies);
-    replies.take().remove(0)
 }
 
 /// Returns a random command on a list. Some have errors as replies.
@@ -429,16 +423,6 @@ fn many_changes_of_one_command_become_several_frames() {
     assert_eq!((other.version(), other.len()), (store.version(), 0));
 }
 
-/// Two sites that write format 5 and know the same.
 fn pair() -> [Store; 2] {
-    ["paris", "tokyo"].map(|name| {
-        let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        store.write_format(FORMAT);
-        store
-    })
-}
-
-fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
-    let frames: Vec<_> = from.take_frames().collect();
-    frames.iter().map(|frame| to.receive(&frame.bytes).unwrap()).collect()
+    ["paris", "tokyo"].map(|name| crate::testing::store(name, 1))
 }

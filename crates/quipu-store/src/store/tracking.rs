@@ -14,7 +14,7 @@ pub struct Tracking {
     wants_all: bool,
     /// The clients by key, ascending, and the number of the key's first reading.
     by_key: BTreeMap<Arc<[u8]>, (u64, Vec<u64>)>,
-    /// The same keys by the number of their first reading.
+    /// The tracked keys by the number of their first reading.
     by_age: BTreeMap<u64, Arc<[u8]>>,
     last: u64,
     /// The approximate memory of both maps.
@@ -119,12 +119,8 @@ impl Tracking {
 mod tests {
     use quipu_crdt::{NodeName, ReplicaId};
 
-    use crate::{Database, FORMAT, Receipt, Replies, Store, execute};
-
-    fn call(store: &mut Store, line: &str) {
-        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-        execute(store, Database::STORED, &args, &mut Replies::default());
-    }
+    use crate::testing::{old_store, say};
+    use crate::{FORMAT, Receipt, Store};
 
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.
     fn stale(store: &mut Store) -> String {
@@ -136,8 +132,7 @@ mod tests {
 
     #[test]
     fn changes_here_and_at_other_sites_are_reported_once() {
-        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(FORMAT);
         tokyo.write_format(FORMAT);
         tokyo.tracking.report_changes(false);
@@ -157,19 +152,19 @@ mod tests {
             ("SWAPDB 0 1", "*"),
             ("FLUSHALL", "*"),
         ] {
-            call(&mut tokyo, line);
+            say(&mut tokyo, line);
             assert_eq!(stale(&mut tokyo), reported, "{line}");
         }
         read(&mut tokyo);
-        call(&mut paris, "INCR n");
-        call(&mut paris, "SADD s x");
-        call(&mut paris, "SET other 1");
+        say(&mut paris, "INCR n");
+        say(&mut paris, "SADD s x");
+        say(&mut paris, "SET other 1");
         for frame in paris.take_frames() {
             assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
         }
         assert_eq!(stale(&mut tokyo), "s[1] n[1]");
         tokyo.tracking.end_reports();
-        call(&mut tokyo, "SET a 1");
+        say(&mut tokyo, "SET a 1");
         assert_eq!(stale(&mut tokyo), "");
     }
 
@@ -181,7 +176,7 @@ mod tests {
             store.tracking.note_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
         assert_eq!((stale(&mut store), store.tracking.read_keys()), ("b[1] a[1]".to_owned(), 2));
-        call(&mut store, "SET x 1");
+        say(&mut store, "SET x 1");
         assert_eq!(stale(&mut store), "x[]");
     }
 }

@@ -13,7 +13,7 @@ pub struct Watches {
     reserved: u64,
     /// The watched keys for whose elements clients wait, with the number of clients, and true if the key is in `ready`.
     awaited: BTreeMap<Vec<u8>, (usize, bool)>,
-    /// Those that have changed.
+    /// The awaited keys that have changed.
     ready: Vec<Vec<u8>>,
     /// True if the awaited names may belong to other databases than when their clients began to wait.
     is_swapped: bool,

@@ -1,4 +1,4 @@
-//! The encoding of changes in frames, for the log and for other sites.
+//! The encoding of changes in frames, for the WAL and for other sites.
 
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
@@ -175,7 +175,7 @@ pub(crate) struct SeenSum<L = Incarnation> {
 /// The increments of other incarnations that a change removes, each with the field that holds them if a whole hash is removed.
 pub(crate) type SeenSums<'a> = Vec<(Option<&'a Bytes>, SeenSum<ReplicaId>)>;
 
-/// One of them, with the index of its incarnation in this store.
+/// A removed sum and its field, with the index of its incarnation in this store.
 pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 
 /// The string or a field, the last increment of another incarnation's sum, and the sum.

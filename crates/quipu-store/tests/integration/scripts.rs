@@ -100,7 +100,7 @@ fn known_scripts_run_by_their_hash() {
     let call = |store: &mut Store, hash: &[u8]| show(&run(store, &[b"EVALSHA", hash, b"0", b"x"]));
     assert_eq!(call(&mut store, &hash), "\"x\"");
     assert_eq!(call(&mut store, &hash.to_ascii_uppercase()), "\"x\"");
-    assert!(store.scripts.text(&hash).is_some() && !store.scripts.text(b"none").is_some());
+    assert!(store.scripts.text(&hash).is_some() && store.scripts.text(b"none").is_none());
     assert_eq!(call(&mut store, b"none"), "-NOSCRIPT No matching script. Please use EVAL.");
     Script::forget_all(&mut store);
     assert!(call(&mut store, &hash).starts_with("-NOSCRIPT"));

@@ -78,7 +78,8 @@ impl Libraries {
     }
 
     fn add(&mut self, name: String, library: Library) {
-        let (hash, library) = (hash(&library.code), Arc::new(library));
+        let hash = hash(&library.code);
+        let library = Arc::new(library);
         for function in &library.functions {
             // Sites that could not reach each other can have loaded two functions with one name.
             let entry = self.functions.entry(function.name.to_ascii_lowercase());

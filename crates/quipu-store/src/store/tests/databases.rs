@@ -1,8 +1,6 @@
 //! Databases, and `SWAPDB` between sites.
 
-use quipu_crdt::{NodeName, ReplicaId};
-
-use crate::testing::call_in;
+use crate::testing::{call_in, old_store};
 use crate::{FORMAT, Receipt, Reply, Store};
 
 fn call(store: &mut Store, number: usize, line: &str) -> Reply {
@@ -12,8 +10,7 @@ fn call(store: &mut Store, number: usize, line: &str) -> Reply {
 
 #[test]
 fn databases_are_apart_and_other_sites_have_the_same() {
-    let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-    let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
     assert!(paris.database(1).is_err(), "earlier releases would show the keys under other names");
     paris.write_format(FORMAT);
     let text = |text: &str| Reply::Bulk(text.into());

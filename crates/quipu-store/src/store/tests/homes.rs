@@ -52,15 +52,11 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
 /// A time in 2027, in milliseconds.
 const NOW: u64 = 1_800_000_000_000;
 
-/// Does the same as [`incarnation`], some seconds after [`NOW`].
+/// Creates the next incarnation of a site from these frames, some seconds after [`NOW`].
 fn incarnation_at(site: &str, number: u64, frames: &[Frame], seconds: u64) -> Store {
     let mut store = incarnation(site, number, frames);
     store.set_time(NOW + 1000 * seconds);
     store
-}
-
-fn send(from: &mut Store, to: &mut Store) {
-    from.take_frames().for_each(|frame| _ = to.receive(&frame.bytes).unwrap());
 }
 
 /// Returns the next incarnation of a site, which starts from a snapshot.
@@ -88,11 +84,11 @@ fn tokens_grow_after_two_sites_have_taken_over_by_force() {
         oslo.set_home(b"", "oslo", true);
         next(&mut tokyo);
         // The winner hears of the other move before the loser grants a lock.
-        send(&mut oslo, &mut tokyo);
+        pass(&mut oslo, &mut tokyo);
         next(&mut tokyo);
         oslo.set_time(oslo.now() + 1000 * later);
         let highest = (0..30).map(|_| next(&mut oslo)).max().unwrap();
-        send(&mut oslo, &mut tokyo);
+        pass(&mut oslo, &mut tokyo);
         assert!(next(&mut tokyo) > highest);
     }
 }
@@ -134,7 +130,7 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
     paris.set_time(NOW);
     say(&mut paris, "FLUSHALL");
     paris.set_home(b"", "tokyo", false);
-    send(&mut paris, &mut tokyo);
+    pass(&mut paris, &mut tokyo);
     tokens.push(next(&mut tokyo));
     let mut tokyo = from_snapshot(&mut tokyo);
     assert_eq!(say(&mut tokyo, "QUIPU.FENCE lock"), Reply::Integer(tokens[30]));
@@ -177,14 +173,14 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     assert!(is_refused(say(&mut tokyo, "QUIPU.HOME * REMOVE"), "cannot be removed"));
     tokyo.peers.note_linked("paris", true);
     assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), Reply::Status("OK".into()));
-    send(&mut tokyo, &mut paris);
+    pass(&mut tokyo, &mut paris);
     // The new home follows the clock of the old one.
     assert_eq!(paris.handed_over(), Some((Vec::new(), NOW)));
     paris.set_home(b"", "paris", false);
     assert_eq!(paris.handed_over(), None);
     // An older move arrives late.
     let mut paris = from_snapshot(&mut paris);
-    send(&mut oslo, &mut paris);
+    pass(&mut oslo, &mut paris);
     assert!(!paris.homes.has_prefixes() && !paris.homes.has_others());
     paris.set_home(b"ids:", "", false);
     assert!(paris.homes.has_prefixes());

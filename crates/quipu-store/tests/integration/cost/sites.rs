@@ -41,7 +41,7 @@ impl Sites {
     pub(super) fn step(&mut self, line: &str, run: usize) {
         match line.split_once(' ') {
             Some(("select", number)) => {
-                self.database = self.stores[0].database(number.parse().unwrap()).unwrap()
+                self.database = self.stores[0].database(number.parse().unwrap()).unwrap();
             }
             Some(("wait", millis)) => {
                 self.stores
