@@ -1,7 +1,6 @@
 //! Replies, independent of the protocol.
 
 use serde::{Deserialize, Serialize};
-use serde_bytes::Bytes;
 
 /// Receives a reply part by part. The parts have the types of RESP3, and a host encodes them in its protocol.
 ///
@@ -189,7 +188,7 @@ enum ReplyPart<'a> {
     Status(&'a str),
     Error(&'a str),
     Integer(i64),
-    Bulk(&'a Bytes),
+    Bulk(#[serde(with = "serde_bytes")] &'a [u8]),
     Null,
     NullArray,
     Array(usize),
@@ -203,7 +202,7 @@ enum ReplyPart<'a> {
     // Format 6.
     Boolean(bool),
     BigNumber(&'a str),
-    Verbatim([u8; 3], &'a Bytes),
+    Verbatim([u8; 3], #[serde(with = "serde_bytes")] &'a [u8]),
 }
 
 /// Replies as bytes, which another site can [play].
@@ -247,106 +246,6 @@ impl Recording {
     }
 }
 
-impl Output for Recording {
-    fn is_full(&self) -> bool {
-        self.1 == Room::Exceeded
-    }
-
-    fn status(&mut self, text: &str) {
-        self.add(&ReplyPart::Status(text));
-    }
-
-    fn error(&mut self, text: &str) {
-        self.add(&ReplyPart::Error(text));
-    }
-
-    fn integer(&mut self, value: i64) {
-        self.add(&ReplyPart::Integer(value));
-    }
-
-    fn bulk(&mut self, value: &[u8]) {
-        self.add(&ReplyPart::Bulk(Bytes::new(value)));
-    }
-
-    fn null(&mut self) {
-        self.add(&ReplyPart::Null);
-    }
-
-    fn null_array(&mut self) {
-        self.add(&ReplyPart::NullArray);
-    }
-
-    fn array(&mut self, length: usize) {
-        self.add(&ReplyPart::Array(length));
-    }
-
-    fn map(&mut self, pairs: usize) {
-        self.add(&ReplyPart::Map(pairs));
-    }
-
-    fn set(&mut self, length: usize) {
-        self.add(&ReplyPart::Set(length));
-    }
-
-    fn pairs(&mut self, pairs: usize) {
-        self.add(&ReplyPart::Pairs(pairs));
-    }
-
-    fn pair(&mut self) {
-        self.add(&ReplyPart::Pair);
-    }
-
-    fn number(&mut self, text: &str) {
-        self.add(&ReplyPart::Number(text));
-    }
-
-    fn streams(&mut self, streams: usize) {
-        self.add(&ReplyPart::Streams(streams));
-    }
-
-    fn stream(&mut self) {
-        self.add(&ReplyPart::Stream);
-    }
-
-    fn boolean(&mut self, value: bool) {
-        self.add(&ReplyPart::Boolean(value));
-    }
-
-    fn big_number(&mut self, digits: &str) {
-        self.add(&ReplyPart::BigNumber(digits));
-    }
-
-    fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
-        self.add(&ReplyPart::Verbatim(format, Bytes::new(text)));
-    }
-}
-
-/// Writes the replies of a [`Recording`]. Damaged bytes end it.
-pub fn play(mut recording: &[u8], out: &mut dyn Output) {
-    while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
-        match part {
-            ReplyPart::Status(text) => out.status(text),
-            ReplyPart::Error(text) => out.error(text),
-            ReplyPart::Integer(value) => out.integer(value),
-            ReplyPart::Bulk(value) => out.bulk(value),
-            ReplyPart::Null => out.null(),
-            ReplyPart::NullArray => out.null_array(),
-            ReplyPart::Array(length) => out.array(length),
-            ReplyPart::Map(pairs) => out.map(pairs),
-            ReplyPart::Set(length) => out.set(length),
-            ReplyPart::Pairs(pairs) => out.pairs(pairs),
-            ReplyPart::Pair => out.pair(),
-            ReplyPart::Number(text) => out.number(text),
-            ReplyPart::Streams(streams) => out.streams(streams),
-            ReplyPart::Stream => out.stream(),
-            ReplyPart::Boolean(value) => out.boolean(value),
-            ReplyPart::BigNumber(digits) => out.big_number(digits),
-            ReplyPart::Verbatim(format, text) => out.verbatim(format, text),
-        }
-        recording = rest;
-    }
-}
-
 /// Writes a byte string, or a null.
 pub(crate) fn bulk_or_null(value: Option<&[u8]>, out: &mut dyn Output) {
     match value {
@@ -358,4 +257,49 @@ pub(crate) fn bulk_or_null(value: Option<&[u8]>, out: &mut dyn Output) {
 /// Writes a length or an index as an integer.
 pub(crate) fn integer_of(count: usize, out: &mut dyn Output) {
     out.integer(i64::try_from(count).unwrap_or(i64::MAX));
+}
+
+/// Records and plays each method of [`Output`] as one [`ReplyPart`].
+macro_rules! recorded {
+    ($($method:ident($($arg:ident: $type:ty),*) => $part:ident $(($($field:ident),*))?,)*) => {
+        impl Output for Recording {
+            fn is_full(&self) -> bool {
+                self.1 == Room::Exceeded
+            }
+
+            $(fn $method(&mut self, $($arg: $type),*) {
+                self.add(&ReplyPart::$part $(($($field),*))?);
+            })*
+        }
+
+        /// Writes the replies of a [`Recording`]. Damaged bytes end it.
+        pub fn play(mut recording: &[u8], out: &mut dyn Output) {
+            while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
+                match part {
+                    $(ReplyPart::$part $(($($field),*))? => out.$method($($arg),*),)*
+                }
+                recording = rest;
+            }
+        }
+    };
+}
+
+recorded! {
+    status(text: &str) => Status(text),
+    error(text: &str) => Error(text),
+    integer(value: i64) => Integer(value),
+    bulk(value: &[u8]) => Bulk(value),
+    null() => Null,
+    null_array() => NullArray,
+    array(length: usize) => Array(length),
+    map(pairs: usize) => Map(pairs),
+    set(length: usize) => Set(length),
+    pairs(pairs: usize) => Pairs(pairs),
+    pair() => Pair,
+    number(text: &str) => Number(text),
+    streams(streams: usize) => Streams(streams),
+    stream() => Stream,
+    boolean(value: bool) => Boolean(value),
+    big_number(digits: &str) => BigNumber(digits),
+    verbatim(format: [u8; 3], text: &[u8]) => Verbatim(format, text),
 }
