@@ -37,9 +37,9 @@ impl Wanted {
         store: &Store,
         database: Database,
         command: &CommandSpec,
-        arguments: &[&[u8]],
+        args: &[&[u8]],
     ) -> Vec<(Vec<u8>, Self)> {
-        let what = match (command.pieces(arguments), command.reading(arguments)) {
+        let what = match (command.pieces(args), command.reading(args)) {
             (Some(count), _) => What::Units(count),
             (_, Some(Reading { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
             (_, Some(reading)) => {
@@ -52,7 +52,7 @@ impl Wanted {
             _ if command.blocking == Some(Blocking::SortedSet) => What::Member,
             _ => What::Element,
         };
-        let names = command.sources(arguments).map(|at| database.name_of(arguments[at]).into_owned());
+        let names = command.sources(args).map(|at| database.name_of(args[at]).into_owned());
         names.map(|name| (name, Self(what.clone()))).collect()
     }
 
@@ -90,18 +90,18 @@ pub fn with_places(
     store: &Store,
     database: Database,
     command: &CommandSpec,
-    arguments: &[&[u8]],
+    args: &[&[u8]],
 ) -> Option<Vec<Vec<u8>>> {
-    let reading = command.reading(arguments).filter(|reading| reading.group.is_none())?;
-    let mut args: Vec<Vec<u8>> = arguments.iter().map(|arg| arg.to_vec()).collect();
-    let first = args.len() - reading.ids.len();
+    let reading = command.reading(args).filter(|reading| reading.group.is_none())?;
+    let mut pinned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
+    let first = pinned.len() - reading.ids.len();
     for (at, (key, id)) in reading.keys.iter().zip(reading.ids).enumerate() {
         let name = database.name_of(key);
         if *id == b"+" && last_entry(store, &name).is_some() {
             continue;
         }
         let place = place_after(store, &name, id).ok()?;
-        args[first + at] = format!("{}{SEPARATOR}{}", place.top, place.number).into_bytes();
+        pinned[first + at] = format!("{}{SEPARATOR}{}", place.top, place.number).into_bytes();
     }
-    Some(args)
+    Some(pinned)
 }

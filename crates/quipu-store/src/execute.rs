@@ -8,14 +8,14 @@ use crate::protocol::{Failure, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;
 
-/// Executes one command in a database, and writes the reply. `args[0]` is the command's name.
+/// Executes one command in a database, and writes the reply. `call[0]` is the command's name.
 ///
 /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
-pub fn execute(store: &mut Store, database: Database, args: &[&[u8]], out: &mut dyn Output) {
-    let Some((name, arguments)) = args.split_first() else { return };
-    match Command::find(args) {
-        None => out.error(&Failure::unknown_command(name, arguments).to_string()),
-        Some(command) => run(store, database, command, arguments, out),
+pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
+    let Some((name, args)) = call.split_first() else { return };
+    match Command::find(call) {
+        None => out.error(&Failure::unknown_command(name, args).to_string()),
+        Some(command) => run(store, database, command, args, out),
     }
 }
 
@@ -25,13 +25,13 @@ pub fn run(
     store: &mut Store,
     database: Database,
     command: &CommandSpec,
-    arguments: &[&[u8]],
+    args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    if command.is_script() && command.takes(arguments.len() + 1) {
-        run_script(store, database, command, arguments, out);
+    if command.is_script() && command.takes(args.len() + 1) {
+        run_script(store, database, command, args, out);
     } else {
-        command.call(store, database, arguments, out);
+        command.call(store, database, args, out);
     }
 }
 
@@ -39,10 +39,10 @@ fn run_script(
     store: &mut Store,
     database: Database,
     command: &CommandSpec,
-    arguments: &[&[u8]],
+    args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    match Script::begin(store, command, arguments) {
+    match Script::begin(store, command, args) {
         Ok(mut script) => while !script.run(&mut DirectCaller::new(store, database), out) {},
         Err(error) => out.error(&error),
     }

@@ -212,7 +212,8 @@ impl Incarnations {
         if let Some(index) = self.index.get(&id) {
             return *index;
         }
-        let index = Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 lives");
+        let index =
+            Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 incarnations");
         self.ids.push(id);
         self.index.insert(id, index);
         self.known.push(0);
@@ -286,7 +287,7 @@ impl Incarnations {
             let inherited = &mut self.inherited[usize::from(other)];
             *inherited = seen.min(*inherited);
             if seen == 0 {
-                // Two snapshots of the site ran at the same time.
+                // Two copies of the site ran at the same time.
                 self.inherited[usize::from(incarnation)] = 0;
             }
         }

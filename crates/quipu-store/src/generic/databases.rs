@@ -86,22 +86,22 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
 }
 
 /// `MOVE key database`.
-pub(crate) fn move_key(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let to = name_in(store, arguments[1], arguments[0])?;
-    if to == arguments[0] {
+pub(crate) fn move_key(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let to = name_in(store, args[1], args[0])?;
+    if to == args[0] {
         return Err(SAME);
     }
-    let is_moved = store.get(&to).is_none() && rename_key(store, arguments[0], &to)?;
+    let is_moved = store.get(&to).is_none() && rename_key(store, args[0], &to)?;
     out.integer(i64::from(is_moved));
     Ok(())
 }
 
 /// `SWAPDB one other`.
-pub(crate) fn swapdb(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn swapdb(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let invalid =
         |text| move |failure: Failure| if failure == OUT_OF_RANGE { failure } else { Failure::new(text) };
-    let one = database_number(arguments[0]).map_err(invalid("ERR invalid first DB index"))?;
-    let other = database_number(arguments[1]).map_err(invalid("ERR invalid second DB index"))?;
+    let one = database_number(args[0]).map_err(invalid("ERR invalid first DB index"))?;
+    let other = database_number(args[1]).map_err(invalid("ERR invalid second DB index"))?;
     if one != other {
         store.swap(one, other).map_err(Failure::new)?;
     }

@@ -27,8 +27,8 @@ const MALFORMED: Failure = Failure::new("ERR Bad data format");
 const VERSION: u16 = 10;
 
 #[expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
-pub(crate) fn dump(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    match store.get(arguments[0]) {
+pub(crate) fn dump(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match store.get(args[0]) {
         Some(content) => {
             let mut bytes = Vec::new();
             put_content(&mut bytes, content, None, &store.incarnations);
@@ -78,8 +78,8 @@ fn write_value(store: &mut Store, key: &[u8], value: &Value) {
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
 /// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
-pub(crate) fn restore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, span, payload, options @ ..] = arguments else { return Err(Failure::SYNTAX) };
+pub(crate) fn restore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, span, payload, options @ ..] = args else { return Err(Failure::SYNTAX) };
     let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);

@@ -8,20 +8,20 @@ use crate::protocol::{
 };
 use crate::store::{Store, Ttl, real_expiry};
 
-pub(crate) fn expire(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, arguments, SECONDS, "expire", out)
+pub(crate) fn expire(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_expiry(store, args, SECONDS, "expire", out)
 }
 
-pub(crate) fn pexpire(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, arguments, MILLIS, "pexpire", out)
+pub(crate) fn pexpire(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_expiry(store, args, MILLIS, "pexpire", out)
 }
 
-pub(crate) fn expireat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, arguments, SECONDS_AT, "expireat", out)
+pub(crate) fn expireat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_expiry(store, args, SECONDS_AT, "expireat", out)
 }
 
-pub(crate) fn pexpireat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, arguments, MILLIS_AT, "pexpireat", out)
+pub(crate) fn pexpireat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_expiry(store, args, MILLIS_AT, "pexpireat", out)
 }
 
 /// Conditions of `EXPIRE`.
@@ -71,15 +71,15 @@ impl Conditions {
 
 fn set_expiry(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     unit: Unit,
     command: &str,
     out: &mut dyn Output,
 ) -> Result {
-    let conditions = Conditions::parse(&arguments[2..])?;
-    let time = integer(arguments[1])?;
+    let conditions = Conditions::parse(&args[2..])?;
+    let time = integer(args[1])?;
     let expiry = unit.expiry(time, store.now(), command)?;
-    let key = arguments[0];
+    let key = args[0];
     let Some(current) = store.get(key).map(crate::keyspace::content::Content::expiry) else {
         out.integer(0);
         return Ok(());
@@ -92,31 +92,31 @@ fn set_expiry(
     Ok(())
 }
 
-pub(crate) fn persist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.integer(i64::from(store.persist(arguments[0])));
+pub(crate) fn persist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.integer(i64::from(store.persist(args[0])));
     Ok(())
 }
 
-pub(crate) fn ttl(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, arguments, SECONDS, out)
+pub(crate) fn ttl(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    reply_with_ttl(store, args, SECONDS, out)
 }
 
-pub(crate) fn pttl(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, arguments, MILLIS, out)
+pub(crate) fn pttl(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    reply_with_ttl(store, args, MILLIS, out)
 }
 
-pub(crate) fn expiretime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, arguments, SECONDS_AT, out)
+pub(crate) fn expiretime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    reply_with_ttl(store, args, SECONDS_AT, out)
 }
 
-pub(crate) fn pexpiretime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, arguments, MILLIS_AT, out)
+pub(crate) fn pexpiretime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    reply_with_ttl(store, args, MILLIS_AT, out)
 }
 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
-fn reply_with_ttl(store: &Store, arguments: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
-    let answer = match store.ttl(arguments[0]) {
+fn reply_with_ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
+    let answer = match store.ttl(args[0]) {
         Ttl::Missing => -2,
         Ttl::Never => -1,
         Ttl::Until(expiry) => {

@@ -18,9 +18,9 @@ use crate::types::string::writes::write_string;
 use crate::types::zset::writes::write_scores;
 use crate::types::{AnyPart, ENTRY, Kind, Typed};
 
-pub(crate) fn del(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn del(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let mut removed = 0;
-    for key in arguments {
+    for key in args {
         if store.get(key).is_some() {
             store.clear(key);
             removed += 1;
@@ -30,14 +30,14 @@ pub(crate) fn del(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Out
     Ok(())
 }
 
-pub(crate) fn exists(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let there = arguments.iter().filter(|key| store.get(key).is_some()).count();
+pub(crate) fn exists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let there = args.iter().filter(|key| store.get(key).is_some()).count();
     out.integer(i64::try_from(there).unwrap_or(i64::MAX));
     Ok(())
 }
 
-pub(crate) fn type_of(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.status(store.get(arguments[0]).and_then(Content::kind).map_or("none", Kind::name));
+pub(crate) fn type_of(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.status(store.get(args[0]).and_then(Content::kind).map_or("none", Kind::name));
     Ok(())
 }
 
@@ -67,11 +67,10 @@ pub(crate) fn randomkey(
 pub(crate) fn keys(
     store: &mut Store,
     database: Database,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let matching =
-        |name| database.key_of(name).filter(|key| fits(arguments[0], key) && store.get(name).is_some());
+    let matching = |name| database.key_of(name).filter(|key| fits(args[0], key) && store.get(name).is_some());
     let found: Vec<_> = store
         .keys
         .cells_at(database.place())
@@ -88,10 +87,10 @@ pub(crate) fn keys(
 pub(crate) fn scan(
     store: &mut Store,
     database: Database,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let mut scan = Scan::parse(arguments[0], &arguments[1..], Scanned::Keys)?;
+    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys)?;
     let is_shown = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
@@ -128,33 +127,33 @@ fn inspect(
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the signature is that of all commands")]
-pub(crate) fn object_encoding(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    match store.get(arguments[0]) {
+pub(crate) fn object_encoding(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match store.get(args[0]) {
         Some(content) => out.bulk(content.encoding(&store.incarnations).as_bytes()),
         None => out.null(),
     }
     Ok(())
 }
 
-pub(crate) fn object_refcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    inspect(store, arguments[0], out, || Ok(1))
+pub(crate) fn object_refcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    inspect(store, args[0], out, || Ok(1))
 }
 
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
-pub(crate) fn object_idletime(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let seconds = || i64::try_from(store.keys.idle(arguments[0]) / 1000).unwrap_or(i64::MAX);
-    inspect(store, arguments[0], out, || (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES))
+pub(crate) fn object_idletime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let seconds = || i64::try_from(store.keys.idle(args[0]) / 1000).unwrap_or(i64::MAX);
+    inspect(store, args[0], out, || (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES))
 }
 
-pub(crate) fn object_freq(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let frequency = || store.keys.frequency(arguments[0]).into();
-    inspect(store, arguments[0], out, || store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS))
+pub(crate) fn object_freq(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let frequency = || store.keys.frequency(args[0]).into();
+    inspect(store, args[0], out, || store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS))
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
 /// `SAMPLES 0`, and in a small key, all of them count.
-pub(crate) fn memory_usage(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, samples) = match arguments {
+pub(crate) fn memory_usage(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, samples) = match args {
         [key] => (key, ENTRIES),
         [key, option, count] if is(option, "samples") => match usize::try_from(integer(count)?) {
             Ok(0) => (key, usize::MAX),
@@ -257,50 +256,50 @@ pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bo
     Ok(exists)
 }
 
-pub(crate) fn rename(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
-    if arguments[0] != arguments[1] {
-        rename_key(store, arguments[0], arguments[1])?;
+pub(crate) fn rename(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    if args[0] != args[1] {
+        rename_key(store, args[0], args[1])?;
     }
     out.status("OK");
     Ok(())
 }
 
-pub(crate) fn renamenx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.get(arguments[0]).ok_or(Failure::NO_SUCH_KEY)?;
-    let free = store.get(arguments[1]).is_none();
+pub(crate) fn renamenx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    let free = store.get(args[1]).is_none();
     if free {
-        rename_key(store, arguments[0], arguments[1])?;
+        rename_key(store, args[0], args[1])?;
     }
     out.integer(i64::from(free));
     Ok(())
 }
 
-pub(crate) fn copy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn copy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let mut replaces = false;
-    let mut to = arguments[1].to_vec();
-    let mut rest = arguments[2..].iter();
+    let mut to = args[1].to_vec();
+    let mut rest = args[2..].iter();
     while let Some(option) = rest.next() {
         match () {
             () if is(option, "replace") => replaces = true,
             () if is(option, "db") => {
-                to = name_in(store, rest.next().ok_or(Failure::SYNTAX)?, arguments[1])?;
+                to = name_in(store, rest.next().ok_or(Failure::SYNTAX)?, args[1])?;
             }
             () => return Err(Failure::SYNTAX),
         }
     }
-    if arguments[0] == to {
+    if args[0] == to {
         return Err(SAME);
     }
     let allowed = replaces || store.get(&to).is_none();
-    out.integer(i64::from(allowed && copy_key(store, arguments[0], &to)));
+    out.integer(i64::from(allowed && copy_key(store, args[0], &to)));
     Ok(())
 }
 
 /// `QUIPU.EXPLAIN key`: lists the types of a key and the concurrent values of its string. Readers see the first of
 /// each.
-pub(crate) fn explain(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(content) = store.get(arguments[0]) else {
+pub(crate) fn explain(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(content) = store.get(args[0]) else {
         out.null();
         return Ok(());
     };

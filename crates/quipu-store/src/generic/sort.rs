@@ -206,15 +206,15 @@ fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]
 }
 
 /// Returns the position of the key after the last `STORE`.
-pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
+pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
     let mut at = 1;
     let mut target = None;
-    while let Some(option) = arguments.get(at) {
+    while let Some(option) = args.get(at) {
         let used = match () {
             () if is(option, "limit") => 2,
             () if is(option, "by") || is(option, "get") => 1,
             () if is(option, "store") => {
-                target = Some(at + 1).filter(|at| *at < arguments.len());
+                target = Some(at + 1).filter(|at| *at < args.len());
                 1
             }
             () => 0,
@@ -227,12 +227,12 @@ pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
 pub(crate) fn sort(
     store: &mut Store,
     database: Database,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let sort = Sort::parse(database, &arguments[1..], true)?;
-    let Some(target) = sort.target else { return sort.write(store, arguments[0], out) };
-    let elements = sort.run(store, arguments[0])?;
+    let sort = Sort::parse(database, &args[1..], true)?;
+    let Some(target) = sort.target else { return sort.write(store, args[0], out) };
+    let elements = sort.run(store, args[0])?;
     if !sort.gets.is_empty() {
         let mut sizes = sort.parts(store, &elements).map(|part| ENTRY + part.map_or(0, |part| part.len()));
         sizes.try_fold(MAX_COPIED, usize::checked_sub).ok_or(TOO_LARGE)?;
@@ -252,8 +252,8 @@ pub(crate) fn sort(
 pub(crate) fn sort_ro(
     store: &mut Store,
     database: Database,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    Sort::parse(database, &arguments[1..], false)?.write(store, arguments[0], out)
+    Sort::parse(database, &args[1..], false)?.write(store, args[0], out)
 }

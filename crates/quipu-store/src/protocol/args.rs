@@ -84,11 +84,11 @@ impl Unit {
 
 /// Goes through `key ... timeout` until `reply` has found elements under a key. Replies with a null if none has any.
 pub(crate) fn first_with_elements(
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
     mut reply: impl FnMut(&[u8], &mut dyn Output) -> Result<bool>,
 ) -> Result {
-    let Some((timeout, keys)) = arguments.split_last() else { return Err(Failure::SYNTAX) };
+    let Some((timeout, keys)) = args.split_last() else { return Err(Failure::SYNTAX) };
     seconds(timeout)?;
     for key in keys {
         if reply(key, out)? {

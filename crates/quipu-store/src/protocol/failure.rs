@@ -74,9 +74,9 @@ impl Failure {
         Self(Cow::Owned(format!("ERR invalid expire time in '{name}' command")))
     }
 
-    pub(crate) fn unknown_command(name: &[u8], arguments: &[&[u8]]) -> Self {
+    pub(crate) fn unknown_command(name: &[u8], args: &[&[u8]]) -> Self {
         let mut repeated = String::new();
-        for argument in arguments {
+        for argument in args {
             if repeated.len() >= REPEATED {
                 break;
             }

@@ -54,8 +54,8 @@ impl<'a> Scan<'a> {
 
     /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole, whatever `COUNT` is, because
     /// clients of Redis rely on it.
-    pub(crate) fn of_parts(is_small: bool, arguments: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
-        let mut scan = Self::parse(arguments[1], &arguments[2..], scanned)?;
+    pub(crate) fn of_parts(is_small: bool, args: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
+        let mut scan = Self::parse(args[1], &args[2..], scanned)?;
         if is_small {
             scan.count = usize::MAX;
         }

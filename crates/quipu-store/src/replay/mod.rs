@@ -9,7 +9,6 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use crate::types::stream::id::Id;
 use std::borrow::Cow;
 
 use crate::command::CommandSpec;
@@ -19,6 +18,7 @@ use crate::number::Number;
 use crate::protocol::{Replies, Reply, float, is};
 use crate::store::{Store, is_held};
 use crate::types::SortedSet;
+use crate::types::stream::id::Id;
 use streams::translate_stream;
 
 /// The reason for which the TTLs of hash fields are counted as left out.
@@ -74,14 +74,14 @@ impl Call<'_> {
     /// Executes the command. Its expiries are held until [`Store::release_expiries`].
     /// Fails with the command's error, or the reason for which its result differs from the source's.
     pub fn run(&self, store: &mut Store, database: Database) -> Result<(), String> {
-        let args = self.args();
+        let call = self.args();
         let mut replies = Replies::default();
-        let Some((name, arguments)) = args.split_first() else { return Ok(()) };
+        let Some((name, args)) = call.split_first() else { return Ok(()) };
         // The arguments would make each unknown command a reason of its own.
         let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
-        let command = CommandSpec::find(&args).ok_or_else(unknown)?;
+        let command = CommandSpec::find(&call).ok_or_else(unknown)?;
         store.replay.set_running(!self.is_clients);
-        run(store, database, command, arguments, &mut replies);
+        run(store, database, command, args, &mut replies);
         store.replay.set_running(false);
         match replies.take().pop() {
             Some(Reply::Error(error)) => Err(error),
