@@ -57,36 +57,27 @@
 //! - `message.rs`: messages between sites.
 //! - `data_dir/`: reading, writing and repairing the data directory of a site.
 
-mod absence;
 mod clock;
-mod confirmed;
 pub mod data_dir;
-mod duties;
-mod escrow;
-mod homes;
-mod members;
-mod message;
-mod peer;
-mod progress;
-mod queue;
-mod requests;
+mod home;
+mod maintenance;
+mod protocol;
+mod replica;
+mod replication;
 mod shared_log;
 mod site;
-mod snapshots;
-mod tasks;
-mod values;
-mod waiting;
+mod snapshot;
 mod wal;
 
 pub use clock::{ClockState, Reading};
-pub use homes::{HomeState, Place, SEVERAL};
-pub use message::{Class, Divergence, Hello, Message};
-pub use peer::{Backlog, Peer};
-pub use requests::Outcome;
+pub use home::executor::{Guard, Task, begins_batch};
+pub use home::requests::Outcome;
+pub use home::routing::{HomeState, Place, SEVERAL};
+pub use protocol::message::{Class, Divergence, Hello, Message};
+pub use replica::causal_buffer::CausalBuffer;
+pub use replication::peer::{Backlog, Peer};
 pub use shared_log::{EngineReply, EngineRequest, ON_SHARED_LOG, READERS, StoredMessage};
 pub use site::{
     CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
 };
-pub use tasks::{Guard, Task, begins_batch};
-pub use waiting::CausalBuffer;
 pub use wal::{Entry, MemoryWal, Wal};

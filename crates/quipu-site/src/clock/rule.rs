@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
 
-use crate::peer::MAX_CLOCK_SKEW;
+use crate::replication::peer::MAX_CLOCK_SKEW;
 use crate::site::Now;
 
 /// Largest difference between two clocks that agree, in milliseconds.

@@ -53,7 +53,7 @@ fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: &mut MemoryWal)
         address: name(at).to_string(),
         cluster: NonZeroU64::new(1).filter(|_| at == 0),
         format,
-        ..crate::snapshots::tests::site("any").settings
+        ..crate::snapshot::tests::site("any").settings
     };
     Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, 7)
 }

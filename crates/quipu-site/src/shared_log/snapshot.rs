@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 
 use super::{EngineRequest, Incoming, SYNCED_AFTER, SharedLog, Stage};
 use crate::Site;
-use crate::message::Message;
+use crate::protocol::message::Message;
 use crate::site::{Effect, Now, SnapshotStep};
 use crate::wal::Wal;
 

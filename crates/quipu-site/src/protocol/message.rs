@@ -1,0 +1,301 @@
+//! The messages between sites.
+
+use quipu_crdt::ReplicaId;
+use quipu_store::FrameError;
+use serde::{Deserialize, Serialize};
+use serde_bytes::{ByteBuf, Bytes};
+
+use crate::clock::Reading;
+use crate::home::executor::Task;
+
+/// A message on a link. New kinds are added at the end, because the position is their number.
+#[derive(Serialize, Deserialize)]
+pub enum Message<'a> {
+    /// A site's version and clocks. Each heartbeat follows a commit. It has the changes of others only once they are written.
+    Heartbeat {
+        /// The incarnation that the site writes as.
+        incarnation: ReplicaId,
+        /// The encoded version.
+        #[serde(borrow)]
+        version: &'a Bytes,
+        /// The wall clock, up to which the site has hidden keys with an expiry.
+        time: u64,
+        /// The steady clock.
+        sent: u64,
+        /// `sent` of the latest heartbeat that the site has received from the other end.
+        arrived: u64,
+    },
+    /// A frame of the WAL.
+    Frame(&'a Bytes),
+    /// The beginning of a snapshot of the content.
+    SnapshotHead(&'a Bytes),
+    /// The next part of the snapshot.
+    SnapshotChunk(&'a Bytes),
+    /// The snapshot is complete. Its content is valid once the store has this encoded version.
+    SnapshotEnd(&'a Bytes),
+    /// A message that a client published at the other site.
+    Published {
+        /// The channel.
+        channel: &'a Bytes,
+        /// The message.
+        payload: &'a Bytes,
+    },
+    /// A problem that the other site has found, for the operator of this one.
+    Problem(&'a str),
+    /// The other site lacks a value under this key, because it could not apply a patch. A site that has the value writes it
+    /// out for all. The request is repeated until it has arrived. Only sites that read format 5 send and receive it.
+    MissingValue(&'a Bytes),
+    /// The members without a link to the site, each with the time since which it has been sent nothing. This kind is only sent
+    /// to sites that can read format 5.
+    Absent {
+        /// The wall clock.
+        time: u64,
+        /// The names and times.
+        #[serde(borrow)]
+        members: Vec<(&'a str, u64)>,
+    },
+    /// The other site cannot apply a frame that this one has, and needs all content. Since format 5.
+    Stuck,
+    /// Commands that the other site, a home, runs for the clients of this one. Since format 5.
+    Requests {
+        /// The incarnation that asks.
+        incarnation: ReplicaId,
+        /// The encoded version that the home needs.
+        #[serde(borrow)]
+        version: &'a Bytes,
+        /// The incarnation has the results of all its requests before this number.
+        before: u64,
+        /// The requests by number. One without commands cancels an earlier one with its number.
+        requests: Vec<(u64, Task)>,
+    },
+    /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins with all of them. Each
+    /// has true for a pattern, the name and the number. Since format 5.
+    Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
+    /// The other site has buyers for a stock and lacks chunks. Since format 5.
+    EscrowRequest {
+        /// The stored name.
+        stock: &'a Bytes,
+        /// The number of the question.
+        number: u64,
+        /// The number of chunks that the buyers lack.
+        needed: i64,
+        /// The number of chunks that the other site wants beyond that, because it sells much.
+        more: i64,
+    },
+    /// The answer: the other site has given what it could. Since format 5.
+    EscrowGrant {
+        /// The stored name.
+        stock: &'a Bytes,
+        /// The number of the question.
+        number: u64,
+        /// The encoded version of the other site, with its gifts and those that it has received.
+        version: &'a Bytes,
+    },
+    /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full does not remove them
+    /// first. Since format 5.
+    ReadKeys(#[serde(borrow)] Vec<(&'a Bytes, u8)>),
+    /// The other site's clocks, twice a second. Since format 6.
+    Clock(Reading),
+    /// The other site has refused a snapshot, and still lacks a part of it. This goes with every heartbeat. Since format 6.
+    Diverged(Divergence),
+}
+
+/// The state of a site that has refused a snapshot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Divergence {
+    /// The steady clock, as in the heartbeat.
+    pub(crate) sent: u64,
+    /// True if no member can supply what the site lacks.
+    pub(crate) needs_merge: bool,
+    /// True from the beginning of a merge until its result is saved.
+    pub(crate) is_merging: bool,
+    /// True if the receiver should send another snapshot, unless its WAL has what the site lacks.
+    pub(crate) wants_snapshot: bool,
+}
+
+/// A kind of traffic. A link keeps the order within each class, and shares its bandwidth among them. The numbers are sent on links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// Heartbeats and what goes with them. They go first.
+    Heartbeat = 0,
+    /// Requests to homes, and all messages without a class of their own.
+    Request = 1,
+    /// Frames and snapshots. A site sends only one of the two at a time.
+    Data = 2,
+    /// Published messages.
+    PubSub = 3,
+}
+
+impl Class {
+    /// The number of classes.
+    pub const COUNT: usize = 4;
+
+    /// Returns the class of an encoded message. Its first byte is the position of its kind in [`Message`].
+    pub const fn of(message: &[u8]) -> Self {
+        match message {
+            [0 | 15 | 16, ..] => Self::Heartbeat,
+            [1..=4, ..] => Self::Data,
+            [5, ..] => Self::PubSub,
+            _ => Self::Request,
+        }
+    }
+}
+
+impl<'a> Message<'a> {
+    /// Returns true if bytes are the beginning of an encoded [`Message::Frame`].
+    pub const fn is_frame(bytes: &[u8]) -> bool {
+        matches!(bytes, [1, ..])
+    }
+
+    /// Returns true for an encoded [`Message::MissingValue`] or [`Message::Absent`]. They are repeated, so a busy link may skip them.
+    pub const fn is_periodic(message: &[u8]) -> bool {
+        matches!(message, [7 | 8, ..])
+    }
+
+    /// Decodes a message. Returns `None` if the bytes are damaged.
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+        postcard::from_bytes(bytes).ok()
+    }
+
+    /// Encodes the message.
+    pub fn encode(&self) -> Vec<u8> {
+        let content = match self {
+            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotChunk(bytes) => bytes.len(),
+            Self::Published { channel, payload } => channel.len() + payload.len(),
+            _ => 48,
+        };
+        let room = Vec::with_capacity(content + 16);
+        postcard::to_extend(self, room).expect("a message has no part that cannot be encoded")
+    }
+}
+
+/// The first message of each end of a link. It shows who the site is, and which formats it can read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// The site's name.
+    pub site: String,
+    /// The incarnation that it writes as.
+    pub incarnation: ReplicaId,
+    /// The cluster's number, or 0 for a new site.
+    pub cluster: u64,
+    /// The address at which other sites reach the site.
+    pub address: String,
+    /// A random number for the other end's proof that it knows the cluster's secret.
+    pub challenge: u128,
+    /// The answer to the other end's challenge, if there was one.
+    pub proof: ByteBuf,
+    /// The oldest and the newest format that the site can read. They follow the rest, which the first release with links
+    /// (format 4) ignores. It sends none itself.
+    #[serde(skip, default = "first_release")]
+    pub formats: (u8, u8),
+    /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.
+    #[serde(skip)]
+    pub directory: u64,
+}
+
+const fn first_release() -> (u8, u8) {
+    (Hello::BEGIN, Hello::BEGIN)
+}
+
+impl Hello {
+    /// The first byte. Links begin in the same way in all releases, so it no longer grows with the format.
+    pub const BEGIN: u8 = 4;
+
+    /// Encodes the message.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes =
+            postcard::to_extend(self, vec![Self::BEGIN]).expect("a hello has no part that cannot be encoded");
+        bytes.extend([self.formats.0, self.formats.1]);
+        bytes.extend(self.directory.to_le_bytes());
+        bytes
+    }
+
+    /// Decodes the message.
+    ///
+    /// # Errors
+    /// [`FrameError`] if the other site begins links in another way, or if this is no such message.
+    pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
+        match bytes.split_first() {
+            Some((&Self::BEGIN, hello)) => {
+                let malformed = |_| FrameError::Malformed { at: 1 };
+                let (mut hello, rest) = postcard::take_from_bytes::<Self>(hello).map_err(malformed)?;
+                if let [oldest, newest, ref rest @ ..] = *rest {
+                    hello.formats = (oldest, newest);
+                    hello.directory =
+                        rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
+                }
+                Ok(hello)
+            }
+            Some((other, _)) => Err(FrameError::Version(*other)),
+            None => Err(FrameError::Malformed { at: 0 }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quipu_crdt::NodeName;
+    use quipu_store::{FORMAT, OLDEST};
+
+    use super::*;
+
+    #[test]
+    fn a_site_that_begins_links_in_another_way_is_refused_with_the_reason() {
+        let reason = |version| Hello::decode(&[version, 1, 2]).unwrap_err().to_string();
+        assert!(reason(FORMAT + 1).starts_with("a newer Quipu uses format"));
+        assert!(reason(OLDEST - 1).starts_with("an older Quipu uses format"));
+        assert_eq!(reason(Hello::BEGIN), "damaged at byte 1");
+    }
+
+    #[test]
+    fn the_first_byte_shows_the_kind_of_a_message() {
+        let (incarnation, bytes) = (ReplicaId::new(NodeName::new("paris"), 1), Bytes::new(b"x"));
+        for (message, class) in [
+            (
+                Message::Heartbeat { incarnation, version: bytes, time: 0, sent: 0, arrived: 0 },
+                Class::Heartbeat,
+            ),
+            (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
+            (Message::Diverged(Divergence::default()), Class::Heartbeat),
+            (Message::Frame(bytes), Class::Data),
+            (Message::SnapshotHead(bytes), Class::Data),
+            (Message::SnapshotChunk(bytes), Class::Data),
+            (Message::SnapshotEnd(bytes), Class::Data),
+            (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
+            (Message::MissingValue(bytes), Class::Request),
+            (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
+            (
+                Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() },
+                Class::Request,
+            ),
+        ] {
+            let encoded = message.encode();
+            assert_eq!(Class::of(&encoded), class);
+            assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
+            assert_eq!(
+                Message::is_periodic(&encoded),
+                matches!(message, Message::MissingValue(_) | Message::Absent { .. })
+            );
+        }
+    }
+
+    #[test]
+    fn formats_follow_what_the_first_release_reads() {
+        let incarnation = ReplicaId::new(NodeName::new("paris"), 1);
+        let (site, address, proof) = ("paris".to_owned(), "here".to_owned(), ByteBuf::new());
+        let hello = Hello {
+            site,
+            incarnation,
+            cluster: 1,
+            address,
+            challenge: 2,
+            proof,
+            formats: (4, 9),
+            directory: 7,
+        };
+        let bytes = hello.encode();
+        assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
+        let old = Hello::decode(&bytes[..bytes.len() - 10]);
+        assert_eq!(old, Ok(Hello { formats: (4, 4), directory: 0, ..hello }));
+    }
+}

@@ -1,0 +1,2 @@
+pub(crate) mod engine;
+pub(crate) mod message;

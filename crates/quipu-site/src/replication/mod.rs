@@ -1,0 +1,2 @@
+pub(crate) mod peer;
+pub(crate) mod progress;
