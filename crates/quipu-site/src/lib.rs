@@ -2,26 +2,17 @@
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
-//! The server, the fault search and the node `store` drive the same machine, so what ships is what was simulated. The
+//! The server, the fault search and the node `store` drive the same state machine, so what ships is what was simulated. The
 //! crate uses no sockets, threads or clocks, and reaches files only through a trait.
 //!
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
-//! use quipu_site::{Effect, Input, MemoryWal, Now, Opened, Settings, Site, CausalBuffer};
-//! use quipu_store::{FORMAT, Replies, Store};
+//! use quipu_site::{Effect, Input, MemoryWal, Now, Settings, Site};
+//! use quipu_store::{Replies, Store};
 //!
 //! let site = |name: &str| {
 //!     let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-//!     let settings = Settings {
-//!         address: name.to_owned(),
-//!         peers: Vec::new(),
-//!         cluster: 1.try_into().ok(),
-//!         snapshot_after: 64 << 20,
-//!         snapshot_every: 10_000,
-//!         chunk: 256 << 10,
-//!         format: FORMAT,
-//!     };
-//!     Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, 7)
+//!     Site::open(store.into(), Settings::new(name), 7)
 //! };
 //! let (mut paris, mut tokyo) = (site("paris"), site("tokyo"));
 //! let hello = (paris.hello(1, Vec::new()), tokyo.hello(2, Vec::new()));
@@ -40,22 +31,25 @@
 //! assert!(tokyo.store.has(b"likes"));
 //! ```
 //!
-//! A **site** is a member of a cluster, with a name. A **incarnation** is one start of a site. A **change** is one numbered effect
-//! on a key, and a **frame** holds the changes between two commits. The **WAL** holds frames in the order in which the
-//! site learned them. A **heartbeat** says what a site has. A **snapshot** is the whole content.
+//! A **site** is a replica that accepts writes. An **incarnation** is one start of a site. A **change** is one numbered effect
+//! on a key, and a **frame** holds the changes between two commits. The **WAL** (write-ahead log) holds frames in the order in
+//! which the site learned them. A **heartbeat** says what a site has. A **snapshot** is the whole content.
 //!
 //! # Code map
-//! - `site.rs`: inputs, effects, and what connects the parts. `log.rs`: the WAL, as the machine sees it.
-//! - `peer.rs`, `progress.rs`: links, what each site has, and what it is sent. `waiting.rs`: frames that came too early.
-//!   `values.rs`: values that only other sites have. `confirmed.rs`: what heartbeats confirm.
-//! - `shared_log.rs`: frames through a log that all sites share, and sites that only read it.
-//! - `absence.rs`: members that are away. `clock.rs`: the site's time, if a host's clock is wrong.
-//! - `snapshots.rs`: saved, sent and received snapshots. `duties.rs`: periodic work. `members.rs`: names and addresses.
-//! - `homes.rs`: the place at which a command runs. `tasks.rs`: commands that a home runs for a client.
-//!   `requests.rs`: the way of a task to its home, and of the reply back. `queue.rs`: clients that wait for an element.
-//! - `trade.rs`: stocks, whose chunks move to the site that has buyers.
-//! - `message.rs`: messages between sites.
-//! - `data_dir/`: reading, writing and repairing the data directory of a site.
+//! Each layer imports only earlier ones, and its `mod.rs` lists its files.
+//!
+//! | layer | content |
+//! |---|---|
+//! | `settings.rs`, `wal.rs`, `protocol/` | what a world gives and gets: inputs, effects, messages, the WAL |
+//! | `clock/` | the site's time, also if a host's clock is wrong |
+//! | `replica/` | commits, causal delivery, the list of members, and the context `Cx` of a step |
+//! | `replication/` | links: what each peer has, and what it is sent |
+//! | `snapshot/` | saved, received and merged snapshots |
+//! | `shared_log/` | replication through a log that all sites share |
+//! | `home/` | commands that need a single decision: requests, blocked clients, escrow |
+//! | `maintenance/` | expiry, garbage collection, dialling, missing values |
+//! | `site/` | [`Site`], which owns these parts and orders their work |
+//! | [`data_dir`] | reading, writing and repairing the data directory |
 
 mod clock;
 pub mod data_dir;
@@ -64,20 +58,24 @@ mod maintenance;
 mod protocol;
 mod replica;
 mod replication;
+mod settings;
 mod shared_log;
 mod site;
 mod snapshot;
+#[cfg(test)]
+mod testing;
 mod wal;
 
-pub use clock::{ClockState, Reading};
-pub use home::executor::{Guard, Task, begins_batch};
-pub use home::requests::Outcome;
-pub use home::routing::{HomeState, Place, SEVERAL};
-pub use protocol::message::{Class, Divergence, Hello, Message};
-pub use replica::causal_buffer::CausalBuffer;
-pub use replication::peer::{Backlog, Peer};
-pub use shared_log::{EngineReply, EngineRequest, ON_SHARED_LOG, READERS, StoredMessage};
-pub use site::{
-    CLOCKS_DIFFER, Effect, IN_SYNC, Input, Now, Opened, Reason, Refusal, Settings, Site, SnapshotStep,
+pub use clock::ClockState;
+pub use home::executor::Guard;
+pub use home::readiness::HomeState;
+pub use home::routing::{Place, SEVERAL};
+pub use protocol::{
+    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Hello, IN_SYNC, Input, Message,
+    Now, Outcome, READERS, Reading, Reason, SnapshotStep, StoredMessage, Task, begins_batch,
 };
+pub use replica::{CausalBuffer, Refusal};
+pub use replication::{Backlog, Peer};
+pub use settings::{ON_SHARED_LOG, Settings};
+pub use site::{Opened, Site};
 pub use wal::{Entry, MemoryWal, Wal};

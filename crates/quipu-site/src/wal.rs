@@ -1,4 +1,4 @@
-//! The WAL of a site, as the machine sees it.
+//! The write-ahead log (WAL) of a site, as the state machine sees it.
 
 use quipu_store::Frame;
 
@@ -41,6 +41,18 @@ pub struct Entry<'a> {
     pub since: u64,
     /// The position after the entry.
     pub next: u64,
+}
+
+/// Visits the frames from a position on, up to the first that cannot be read. Returns the position after them.
+pub(crate) fn scan(wal: &mut dyn Wal, from: u64, mut visit: impl FnMut(&Frame)) -> u64 {
+    let mut position = from.max(wal.begin());
+    while position < wal.end()
+        && let Some(entry) = wal.read(position)
+    {
+        position = entry.next;
+        visit(entry.frame);
+    }
+    position
 }
 
 /// A WAL in memory.

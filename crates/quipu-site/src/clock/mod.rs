@@ -1,9 +1,11 @@
-//! The site's time: its host's wall clock, unless that is wrong. `clock/rule.rs` decides which clock is wrong.
+//! The site's time: its host's wall clock, unless that is wrong. `rule.rs` decides which clock is wrong.
 //!
 //! - **Sites compare their clocks by round trips.** A reading says what the receiver's steady clock showed at least when the reading
 //!   was made. The delay of a link therefore widens the bounds of a measurement, and never looks like a wrong clock.
-//! - **After a start or a long pause, the time is unverified** and stands still until a linked site has told its own. The steady clock
+//! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent its own. The steady clock
 //!   says nothing about a start, and can jump together with the wall clock.
+//!
+//! Imports: `protocol`.
 
 mod rule;
 #[cfg(test)]
@@ -12,16 +14,12 @@ mod tests;
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use serde::{Deserialize, Serialize};
 
-use crate::Site;
-use crate::protocol::message::Message;
-use crate::replication::peer::MAX_CLOCK_SKEW;
-use crate::site::{Effect, Now};
-use rule::{MAX_SKEW, Rule, Span, Trust, Voter, offset};
+use crate::protocol::{MAX_CLOCK_SKEW, Now, Reading, Trust};
+use rule::{MAX_SKEW, Rule, Span, Voter, offset};
 
-/// The first format whose releases know [`Message::Clock`].
-const FORMAT: u8 = 6;
+/// The first format whose releases send [`Reading`]s.
+pub(crate) const READINGS: u8 = 6;
 
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
@@ -32,22 +30,8 @@ const LINK_TIMEOUT: u64 = 2000;
 const READING_TIMEOUT: u64 = 15_000;
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
-/// Maximum number of changes of the clock's state that wait for the operator's log.
+/// Maximum number of changes of the clock's state that wait to be logged.
 const MAX_EVENTS: usize = 8;
-
-/// The clocks of a site, for another one. Times are in milliseconds.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Reading {
-    /// The sender's steady clock.
-    sent: u64,
-    /// The least that the receiver's steady clock showed at that moment, or 0 if that is unknown.
-    echo: u64,
-    /// The time that the sender uses, and its host's wall clock.
-    time: u64,
-    host: u64,
-    has_jumped: bool,
-    trust: Trust,
-}
 
 /// The state of a site's clock, for the operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,14 +42,14 @@ pub struct ClockState {
     pub faults: u64,
 }
 
-/// The site's time, and the exchange of readings.
+/// The site's time, and the exchange of readings. The methods that take in evidence return a [`Due`] decision.
 #[derive(Debug, Default)]
 pub(crate) struct Clock {
-    /// `None` until the first call of [`Site::set_time`].
+    /// `None` until [`Clock::start`].
     rule: Option<Rule>,
     /// The time at which the site's time stands, and the steady clock since which the site waits for a reading.
     unverified: Option<Now>,
-    links: BTreeMap<NodeName, Link>,
+    exchanges: BTreeMap<NodeName, Exchange>,
     /// True while a handshake with another site may be running.
     expects_link: bool,
     state: ClockState,
@@ -74,179 +58,20 @@ pub(crate) struct Clock {
 
 /// The exchange of readings with a linked site.
 #[derive(Debug, Default)]
-struct Link {
+struct Exchange {
     /// The steady clocks of the other site and of this one at the latest reading that has arrived.
     heard: Option<(u64, u64)>,
     /// The steady clock at which the next reading is sent.
     due: u64,
 }
 
-impl Site {
-    /// Sets the store's time for the next commands. A world with real clocks calls this before the first step, and before each batch
-    /// of commands. Until the first call, the site takes the wall clock as it is.
-    #[inline]
-    pub fn set_time(&mut self, now: Now) {
-        if self.clock.rule.is_none() {
-            self.start_clock(now);
-        }
-        let now = self.read_clock(now);
-        self.store.set_time(now.wall);
-    }
+/// A pending call of [`Clock::decide`], with the offset of the site's time before the new evidence.
+#[derive(Clone, Copy)]
+pub(crate) struct Due(i128);
 
-    /// Returns true while the site waits for the clock of another one. Its world must hold back the commands of clients.
-    #[inline]
-    pub const fn is_clock_unverified(&self) -> bool {
-        self.clock.unverified.is_some()
-    }
-
-    /// Tells the site whether its world has a connection to another one. On a slow link, the handshake alone takes seconds.
-    pub const fn expect_link(&mut self, is_connected: bool) {
-        self.clock.expects_link = is_connected;
-    }
-
-    /// Returns the state of the site's clock.
-    pub const fn clock(&self) -> ClockState {
-        self.clock.state
-    }
-
-    /// Takes the states at which the site has begun or ceased to ignore its host's clock.
-    pub fn take_clock_events(&mut self) -> Vec<ClockState> {
-        std::mem::take(&mut self.clock.events)
-    }
-
-    /// Returns true if the host clock of a linked site is known to be wrong.
-    pub fn has_wrong_clock(&self, name: NodeName) -> bool {
-        let is_wrong =
-            |rule: &Rule| rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time));
-        self.clock.rule.as_ref().is_some_and(is_wrong)
-    }
-
-    /// Returns true if a linked site may become a home: its clock was compared, and is right.
-    pub(crate) fn has_right_clock(&self, name: NodeName) -> bool {
-        let is_compared = self.clock.rule.as_ref().is_none_or(|rule| rule.peers.contains_key(&name));
-        is_compared && !self.has_wrong_clock(name)
-    }
-
-    /// Takes a reading of the host's clocks, and returns it with the site's time in place of the wall clock.
-    #[inline]
-    pub(crate) fn read_clock(&mut self, now: Now) -> Now {
-        let Some(rule) = &mut self.clock.rule else { return now };
-        let (steady, before) = (rule.steady, rule.offset());
-        let has_moved = rule.read(now);
-        if now.steady.saturating_sub(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
-            rule.peers.clear();
-            self.clock.links.clear();
-            let wall = self.clock.unverified.map_or_else(|| time(before, steady), |since| since.wall);
-            self.clock.unverified = Some(Now { wall, steady: now.steady });
-        }
-        if has_moved || self.is_clock_unverified() {
-            self.decide_time(before);
-        }
-        let wall = self.clock.rule.as_ref().map_or(now.wall, |rule| time(rule.offset(), now.steady));
-        Now { wall: self.clock.unverified.map_or(wall, |since| since.wall), steady: now.steady }
-    }
-
-    /// Does the periodic work.
-    pub(crate) fn tend_clock(&mut self, others: &[NodeName]) {
-        let members = if self.only_reads() { 0 } else { others.len() };
-        let is_new = self.is_loading() && self.clock.links.is_empty() && !self.only_reads();
-        let Some(rule) = &mut self.clock.rule else { return };
-        if std::mem::replace(&mut rule.members, members) == 0
-            && members > 0
-            && self.clock.unverified.is_some()
-        {
-            // The members have become known with the content, and clients wait for their clocks.
-            self.next_dial = 0;
-        }
-        let before = rule.offset();
-        if is_new {
-            let now = Now { wall: time(before, rule.steady), steady: rule.steady };
-            self.clock.unverified.get_or_insert(now);
-        }
-        self.decide_time(before);
-    }
-
-    /// Sends a reading to a linked site, if one is due.
-    pub(crate) fn send_clock(&mut self, name: NodeName, out: &mut Vec<Effect>) {
-        let reads = self.peer(name).is_some_and(|peer| peer.is_linked() && peer.reads() >= FORMAT);
-        let Some(rule) = self.clock.rule.as_ref().filter(|_| reads && self.settings.format >= FORMAT) else {
-            return;
-        };
-        let (link, sent) = (self.clock.links.entry(name).or_default(), rule.steady);
-        if sent < link.due {
-            return;
-        }
-        link.due = sent + if self.clock.unverified.is_some() { INTERVAL / 10 } else { INTERVAL };
-        let reading = Reading {
-            sent,
-            echo: link.heard.map_or(0, |(theirs, ours)| theirs.saturating_add(sent.saturating_sub(ours))),
-            time: time(rule.offset(), sent),
-            host: time(rule.host, sent),
-            has_jumped: rule.jumped.is_some(),
-            trust: rule.trust,
-        };
-        out.push(Effect::Send(name, Message::Clock(reading).encode()));
-    }
-
-    /// Receives the clocks in a heartbeat. They count if the site sends no readings, and thus always uses its host clock.
-    pub(crate) fn hear_time(&mut self, name: NodeName, time: u64, sent: u64, echo: u64) {
-        if self.peer(name).is_some_and(|peer| peer.reads().min(self.settings.format) < FORMAT) {
-            let trust = Trust::Unconfirmed;
-            self.hear_clock(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
-        }
-    }
-
-    /// Receives a reading of a linked site.
-    pub(crate) fn hear_clock(&mut self, name: NodeName, reading: Reading) {
-        let Some(rule) = &mut self.clock.rule else { return };
-        let Reading { sent, echo, time, host, has_jumped, trust } = reading;
-        let link = self.clock.links.entry(name).or_default();
-        if link.heard.is_some_and(|(latest, _)| sent < latest) {
-            return;
-        }
-        if link.heard.replace((sent, rule.steady)).is_none() || echo == 0 {
-            link.due = 0;
-        }
-        // An echo can be too late, because steady clocks run at slightly different rates.
-        let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > 0);
-        let is_fresh =
-            echo.is_some_and(|echo| self.clock.unverified.is_none_or(|since| echo >= since.steady));
-        let before = rule.offset();
-        // Only a round trip tells a clock that is behind from a message that is late.
-        if !is_fresh && offset(time, rule.steady) < before - MAX_SKEW {
-            return;
-        }
-        let span = |time| {
-            let min = offset(time, rule.steady);
-            Span { min, max: echo.map_or(min + MAX_SKEW, |echo| offset(time, echo)) }
-        };
-        let mut voter =
-            Voter { time: span(time), host: span(host), has_jumped, is_wrong: time != host, trust };
-        if let Some(earlier) = rule.peers.get(&name) {
-            (voter.time, voter.host) = (voter.time.within(earlier.time), voter.host.within(earlier.host));
-        }
-        rule.peers.insert(name, voter);
-        // Later messages about absent members would seem outdated if the site's time has gone back.
-        if let Some(peer) =
-            self.peers.get_mut(&name).filter(|peer| peer.away.0 > time.saturating_add(MAX_CLOCK_SKEW))
-        {
-            peer.away = (0, BTreeMap::new());
-        }
-        self.decide_time(before);
-    }
-
-    /// Forgets the clocks of a site whose link has ended.
-    pub(crate) fn unlink_clock(&mut self, name: NodeName) {
-        self.clock.links.remove(&name);
-        if let Some(rule) = &mut self.clock.rule {
-            rule.peers.remove(&name);
-        }
-    }
-
-    #[cold]
-    fn start_clock(&mut self, now: Now) {
-        let members = if self.only_reads() { 0 } else { self.others().len() };
-        let (written, is_new) = (self.store.latest_write(), self.is_loading() && !self.only_reads());
+impl Clock {
+    /// Begins to check the host's clock. `members` counts the other members, and `written` is the time of the latest write.
+    pub(crate) fn start(&mut self, now: Now, members: usize, written: u64, is_new: bool) {
         let trust = match members {
             0 if !is_new => Trust::Confirmed,
             _ if is_new || written > now.wall.saturating_add(MAX_CLOCK_SKEW) => Trust::Doubtful,
@@ -255,83 +80,177 @@ impl Site {
         // After a quick restart, the WAL shows that the clock has not jumped.
         let is_verified =
             trust == Trust::Confirmed || !is_new && written.abs_diff(now.wall) <= MAX_CLOCK_SKEW;
-        self.clock.unverified = Some(now).filter(|_| !is_verified);
-        self.clock.rule = Some(Rule::new(now, trust, members));
+        self.unverified = Some(now).filter(|_| !is_verified);
+        self.rule = Some(Rule::new(now, trust, members));
     }
 
-    /// Chooses the site's time, whose offset was `before`, and draws the consequences.
-    #[cold]
-    fn decide_time(&mut self, before: i128) {
-        let was_unverified = self.is_clock_unverified();
-        self.verify_clock();
-        let Some(rule) = &mut self.clock.rule else { return };
-        rule.decide();
-        let (now, has_moved) = (time(rule.offset(), rule.steady), (rule.offset() - before).abs() > MAX_SKEW);
-        let error = rule.kept.map(|kept| saturated(rule.host - kept));
-        self.clock.note(error);
-        if !self.is_clock_unverified() {
-            if self.store.now() > now.saturating_add(MAX_CLOCK_SKEW) {
-                self.store.set_time_back(now);
-                // The latest snapshot can have the wrong time, and a start would begin with it.
-                if !self.is_loading() {
-                    self.snapshots.want();
-                }
-            }
-            if has_moved || was_unverified {
-                self.store.set_time(now);
-                self.restart_absences();
-            }
-            if was_unverified && !self.is_loading() {
-                self.introduce();
-            }
+    /// Takes a reading of the host's clocks.
+    #[inline]
+    pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
+        let rule = self.rule.as_mut()?;
+        let steady = rule.steady;
+        let before = rule.offset();
+        let has_moved = rule.read(now);
+        if now.steady.saturating_sub(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
+            rule.peers.clear();
+            self.exchanges.clear();
+            let wall = self.unverified.map_or_else(|| time(before, steady), |since| since.wall);
+            self.unverified = Some(Now { wall, steady: now.steady });
         }
-        let linked = self.peers().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| name);
-        let unfit = linked.filter(|name| !self.has_right_clock(*name)).chain(error.map(|_| self.name()));
-        self.store.note_wrong_clocks(unfit.collect());
+        (has_moved || self.is_unverified()).then_some(Due(before))
+    }
+
+    /// Notes the number of other members. Returns true if these are the first ones, and clients wait for their clocks.
+    pub(crate) fn set_members(&mut self, members: usize) -> bool {
+        let before = self.rule.as_mut().map(|rule| std::mem::replace(&mut rule.members, members));
+        before == Some(0) && members > 0 && self.is_unverified()
+    }
+
+    /// Stops the time of a new site that has no links yet.
+    pub(crate) fn tick(&mut self, is_new: bool) -> Option<Due> {
+        let rule = self.rule.as_ref()?;
+        if is_new && self.exchanges.is_empty() {
+            self.unverified
+                .get_or_insert(Now { wall: time(rule.offset(), rule.steady), steady: rule.steady });
+        }
+        Some(Due(rule.offset()))
+    }
+
+    /// Returns the reading to send to a linked site, if one is due.
+    pub(crate) fn next_reading(&mut self, name: NodeName) -> Option<Reading> {
+        let rule = self.rule.as_ref()?;
+        let sent = rule.steady;
+        let exchange =
+            Some(self.exchanges.entry(name).or_default()).filter(|exchange| sent >= exchange.due)?;
+        exchange.due = sent + if self.unverified.is_some() { INTERVAL / 10 } else { INTERVAL };
+        Some(Reading {
+            sent,
+            echo: exchange.heard.map_or(0, |(theirs, ours)| theirs.saturating_add(sent.saturating_sub(ours))),
+            time: time(rule.offset(), sent),
+            host: time(rule.host, sent),
+            has_jumped: rule.jumped.is_some(),
+            trust: rule.trust,
+        })
+    }
+
+    /// Receives a reading of a linked site. Returns `None` if it is ignored.
+    pub(crate) fn receive(&mut self, name: NodeName, reading: Reading) -> Option<Due> {
+        let rule = self.rule.as_mut()?;
+        let Reading { sent, echo, time, host, has_jumped, trust } = reading;
+        let exchange = self.exchanges.entry(name).or_default();
+        if exchange.heard.is_some_and(|(latest, _)| sent < latest) {
+            return None;
+        }
+        if exchange.heard.replace((sent, rule.steady)).is_none() || echo == 0 {
+            exchange.due = 0;
+        }
+        // An echo can be too late, because steady clocks run at slightly different rates.
+        let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > 0);
+        let is_fresh = echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
+        // Only a round trip tells a clock that is behind from a message that is late.
+        if !is_fresh && offset(time, rule.steady) < rule.offset() - MAX_SKEW {
+            return None;
+        }
+        let span = |time| {
+            let min = offset(time, rule.steady);
+            Span { min, max: echo.map_or(min + MAX_SKEW, |echo| offset(time, echo)) }
+        };
+        let mut voter =
+            Voter { time: span(time), host: span(host), has_jumped, is_wrong: time != host, trust };
+        if let Some(earlier) = rule.peers.get(&name) {
+            voter.time = voter.time.within(earlier.time);
+            voter.host = voter.host.within(earlier.host);
+        }
+        rule.peers.insert(name, voter);
+        Some(Due(rule.offset()))
+    }
+
+    /// Forgets the clocks of a site whose link has ended.
+    pub(crate) fn unlink(&mut self, name: NodeName) {
+        self.exchanges.remove(&name);
+        if let Some(rule) = &mut self.rule {
+            rule.peers.remove(&name);
+        }
     }
 
     /// Ends the wait for another site's clock if one has arrived, or none can be expected.
-    fn verify_clock(&mut self) {
-        if self.clock.unverified.is_none() {
-            return;
-        }
-        let (is_loading, is_alone) = (self.is_loading(), self.others().is_empty());
-        let is_linked = self.clock.expects_link || self.peers().any(|(_, peer)| peer.is_linked());
-        let (Some(rule), Some(since)) = (&mut self.clock.rule, &mut self.clock.unverified) else { return };
-        let timeout = match is_linked {
-            true if self.clock.links.values().any(|link| link.heard.is_some()) => ROUND_TRIP_TIMEOUT,
+    pub(crate) fn verify(&mut self, is_loading: bool, is_alone: bool, has_links: bool) {
+        let (Some(rule), Some(since)) = (&mut self.rule, &mut self.unverified) else { return };
+        let timeout = match has_links || self.expects_link {
+            true if self.exchanges.values().any(|exchange| exchange.heard.is_some()) => ROUND_TRIP_TIMEOUT,
             true => READING_TIMEOUT,
             false => LINK_TIMEOUT,
         };
         if !rule.peers.is_empty() {
-            self.clock.unverified = None;
+            self.unverified = None;
         } else if is_loading {
             since.steady = rule.steady;
         } else if is_alone {
-            (rule.trust, self.clock.unverified) = (Trust::Confirmed, None);
+            rule.trust = Trust::Confirmed;
+            self.unverified = None;
         } else if rule.steady.saturating_sub(since.steady) >= timeout {
-            self.clock.unverified = None;
+            self.unverified = None;
         }
     }
 
-    /// Lets the absence of members begin now, because earlier times are from another clock.
-    fn restart_absences(&mut self) {
-        let now = self.store.now();
-        self.started = self.started.map(|_| now);
-        for peer in self.peers.values_mut() {
-            peer.unlinked = peer.unlinked.map(|_| now);
-        }
+    /// Chooses the site's time. Returns it, and true if it has jumped, unless it is still unverified.
+    pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(u64, bool)> {
+        let rule = self.rule.as_mut()?;
+        rule.decide();
+        let decision = (time(rule.offset(), rule.steady), (rule.offset() - before).abs() > MAX_SKEW);
+        let error = rule.kept.map(|kept| saturated(rule.host - kept));
+        self.note_error(error);
+        Some(decision).filter(|_| !self.is_unverified())
     }
-}
 
-impl Clock {
+    pub(crate) const fn expect_link(&mut self, is_connected: bool) {
+        self.expects_link = is_connected;
+    }
+
+    pub(crate) fn take_events(&mut self) -> Vec<ClockState> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// Returns the host's clocks with the site's time in place of the wall clock.
+    #[inline]
+    pub(crate) fn correct(&self, now: Now) -> Now {
+        let wall = self.rule.as_ref().map_or(now.wall, |rule| time(rule.offset(), now.steady));
+        Now { wall: self.unverified.map_or(wall, |since| since.wall), ..now }
+    }
+
+    #[inline]
+    pub(crate) const fn is_started(&self) -> bool {
+        self.rule.is_some()
+    }
+
+    #[inline]
+    pub(crate) const fn is_unverified(&self) -> bool {
+        self.unverified.is_some()
+    }
+
+    pub(crate) const fn state(&self) -> ClockState {
+        self.state
+    }
+
+    /// Returns true if the host clock of a linked site is known to be wrong.
+    pub(crate) fn is_wrong(&self, name: NodeName) -> bool {
+        let is_wrong =
+            |rule: &Rule| rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time));
+        self.rule.as_ref().is_some_and(is_wrong)
+    }
+
+    /// Returns true if a linked site may become a home: its clock was compared, and is right.
+    pub(crate) fn is_right(&self, name: NodeName) -> bool {
+        self.rule.as_ref().is_none_or(|rule| rule.peers.contains_key(&name)) && !self.is_wrong(name)
+    }
+
     /// Notes the error of the host clock. The linked sites and the operator learn at once if it is ignored or used again.
-    fn note(&mut self, error: Option<i64>) {
+    fn note_error(&mut self, error: Option<i64>) {
         if std::mem::replace(&mut self.state.error, error).is_some() == error.is_some() {
             return;
         }
         self.state.faults += u64::from(error.is_some());
-        self.links.values_mut().for_each(|link| link.due = 0);
+        self.exchanges.values_mut().for_each(|exchange| exchange.due = 0);
         if self.events.len() == MAX_EVENTS {
             self.events.remove(0);
         }

@@ -12,10 +12,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use serde::{Deserialize, Serialize};
 
-use crate::replication::peer::MAX_CLOCK_SKEW;
-use crate::site::Now;
+use crate::protocol::{MAX_CLOCK_SKEW, Now, Trust};
 
 /// Largest difference between two clocks that agree, in milliseconds.
 pub(super) const MAX_SKEW: i128 = MAX_CLOCK_SKEW as i128;
@@ -28,18 +26,6 @@ pub(super) const JUMP_TIMEOUT: u64 = 60_000;
 
 /// Small jumps add up, unless they are this many times shorter than the time between them.
 const SLEW: u64 = 100;
-
-/// The evidence for a site's time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Trust {
-    /// The site has no data yet, or data from later than its host clock.
-    #[default]
-    Doubtful,
-    /// The site has only its host clock.
-    Unconfirmed,
-    /// Another site has had the same time, or there was no other one.
-    Confirmed,
-}
 
 /// The bounds of an offset. They are apart by the round trip of the messages that measured it.
 #[derive(Clone, Copy, Debug)]
@@ -179,7 +165,7 @@ impl Rule {
         })
     }
 
-    /// A site that is joining is linked, but no member yet.
+    /// Returns the number of votes that are a majority. A site that is joining is linked, but no member yet.
     fn majority(&self) -> usize {
         self.members.max(self.peers.len()).div_ceil(2) + 1
     }

@@ -1,12 +1,12 @@
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
 
-use quipu_crdt::ReplicaId;
-use quipu_store::{FORMAT, OLDEST, Replies, Reply, Store};
+use quipu_store::{FORMAT, OLDEST, Reply};
 
 use super::rule::JUMP_TIMEOUT;
 use super::*;
-use crate::{CLOCKS_DIFFER, CausalBuffer, Input, MemoryWal, Opened, Settings, SnapshotStep, Wal as _};
+use crate::testing::{Host, TestWal, store};
+use crate::{CLOCKS_DIFFER, CausalBuffer, Effect, Input, Message, Settings};
 
 const HOUR: i64 = 3_600_000;
 
@@ -16,19 +16,18 @@ const BEGIN: u64 = 1_700_000_000_000;
 /// Sites whose links have a delay.
 #[derive(Default)]
 struct Cluster {
-    hosts: Vec<Host>,
+    hosts: Vec<Machine>,
     /// The time since the beginning.
     now: u64,
     delay: u64,
     /// Messages with the time of their arrival, sender and receiver.
     network: VecDeque<(u64, usize, usize, Vec<u8>)>,
     /// True once a site has told its operator that the clock of another one is wrong.
-    has_told: bool,
+    has_warned: bool,
 }
 
-struct Host {
-    site: Site,
-    wal: MemoryWal,
+struct Machine {
+    site: Host,
     format: u8,
     /// The errors of the wall clock and of the steady one.
     lead: i64,
@@ -39,23 +38,14 @@ fn name(at: usize) -> NodeName {
     NodeName::new(&format!("s{at}"))
 }
 
-fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: &mut MemoryWal) -> Site {
-    let (mut store, mut waiting) =
-        (Store::new(ReplicaId::new(name(at), incarnation), 7), CausalBuffer::default());
-    let mut position = wal.begin();
-    while position < wal.end() {
-        let entry = wal.read(position).unwrap();
-        position = entry.next;
-        waiting.replay(&mut store, entry.frame.bytes.clone()).unwrap();
-    }
+/// Starts a site with these frames in its WAL.
+fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Host {
+    let mut store = store(name(at).as_str(), incarnation);
+    let mut buffer = CausalBuffer::default();
+    wal.memory.frames.iter().for_each(|(frame, _)| buffer.replay(&mut store, frame.bytes.clone()).unwrap());
     store.set_time(wall);
-    let settings = Settings {
-        address: name(at).to_string(),
-        cluster: NonZeroU64::new(1).filter(|_| at == 0),
-        format,
-        ..crate::snapshot::tests::site("any").settings
-    };
-    Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, 7)
+    let cluster = NonZeroU64::new(1).filter(|_| at == 0);
+    Host { wal, ..Host::open(store, Settings { cluster, format, ..Settings::new(name(at).as_str()) }, 7) }
 }
 
 impl Cluster {
@@ -69,9 +59,9 @@ impl Cluster {
     }
 
     fn join(&mut self, lead: i64, format: u8) {
-        let (at, mut wal) = (self.hosts.len(), MemoryWal::default());
-        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), &mut wal);
-        self.hosts.push(Host { site, wal, format, lead, steady_lead: 0 });
+        let at = self.hosts.len();
+        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), TestWal::default());
+        self.hosts.push(Machine { site, format, lead, steady_lead: 0 });
         self.read(at);
         self.link(at);
         self.pass(2000);
@@ -81,17 +71,17 @@ impl Cluster {
     /// Starts a site again from its WAL, without links. Only the founder's WAL is complete.
     fn restart(&mut self, at: usize, lead: i64) {
         self.unlink(at);
-        let (incarnation, wall) = (self.now, (BEGIN + self.now).saturating_add_signed(lead));
+        let wall = (BEGIN + self.now).saturating_add_signed(lead);
         let host = &mut self.hosts[at];
-        (host.site, host.lead) = (open(at, incarnation, host.format, wall, &mut host.wal), lead);
+        host.site = open(at, self.now, host.format, wall, std::mem::take(&mut host.site.wal));
+        host.lead = lead;
         self.read(at);
     }
 
     fn link(&mut self, at: usize) {
         for other in (0..self.hosts.len()).filter(|other| *other != at) {
-            let hellos = [at, other].map(|at| self.hosts[at].site.hello(0, Vec::new()));
-            assert_eq!(self.hosts[at].site.link(&hellos[1]), Ok(true));
-            assert_eq!(self.hosts[other].site.link(&hellos[0]), Ok(true));
+            let [here, there] = self.hosts.get_disjoint_mut([at, other]).unwrap();
+            here.site.connect(&mut there.site);
         }
     }
 
@@ -104,20 +94,20 @@ impl Cluster {
     }
 
     fn clocks(&self, at: usize) -> Now {
-        let Host { lead, steady_lead, .. } = self.hosts[at];
+        let Machine { lead, steady_lead, .. } = self.hosts[at];
         Now { wall: (BEGIN + self.now).saturating_add_signed(lead), steady: 1 + self.now + steady_lead }
     }
 
     /// Sets the time of a site as for a command. An older release takes its host's clock as it is.
     fn read(&mut self, at: usize) {
-        let (now, host) = (self.clocks(at), &mut self.hosts[at]);
+        let now = self.clocks(at);
+        let host = &mut self.hosts[at];
         if host.format == FORMAT { host.site.set_time(now) } else { host.site.store.set_time(now.wall) }
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
-        let (now, host, mut out) = (self.clocks(at), &mut self.hosts[at], Vec::new());
-        host.site.step(input, &mut host.wal, now, &mut out);
-        for effect in out {
+        self.hosts[at].site.now = self.clocks(at);
+        for effect in self.hosts[at].site.step_and_save(input) {
             match effect {
                 Effect::Send(to, message) => {
                     let to = (0..self.hosts.len()).find(|other| name(*other) == to).unwrap();
@@ -125,11 +115,7 @@ impl Cluster {
                     assert!(!is_reading || self.hosts[to].format == FORMAT);
                     self.network.push_back((self.now + self.delay, at, to, message));
                 }
-                Effect::LinkState(_, state) => self.has_told |= state == CLOCKS_DIFFER,
-                Effect::Snapshot(SnapshotStep::End(position)) => {
-                    self.step(at, Input::SnapshotSaved(position, Some(1)))
-                }
-                Effect::Snapshot(_) => self.step(at, Input::SnapshotRoom),
+                Effect::LinkState(_, state) => self.has_warned |= state == CLOCKS_DIFFER,
                 _ => {}
             }
         }
@@ -152,10 +138,7 @@ impl Cluster {
     fn call(&mut self, at: usize, line: &str) -> Reply {
         self.read(at);
         assert!(!self.hosts[at].site.is_clock_unverified());
-        let (args, mut replies): (Vec<_>, _) =
-            (line.split(' ').map(str::as_bytes).collect(), Replies::default());
-        self.hosts[at].site.store.execute(&args, &mut replies);
-        replies.take().remove(0)
+        self.hosts[at].site.call(line)
     }
 
     /// Checks that the time of all sites is ahead by `lead`, and that these sites ignore their hosts' clocks.
@@ -181,7 +164,7 @@ fn a_jump_is_ignored_before_any_heartbeat() {
         assert_eq!(cluster.call(0, "SET lock yours NX"), Reply::Null);
         cluster.pass(3000);
         cluster.expect(0, &[0]);
-        assert_eq!(cluster.has_told, sites > 1);
+        assert_eq!(cluster.has_warned, sites > 1);
         cluster.hosts[0].lead = 0;
         cluster.expect(0, &[]);
         assert_eq!(cluster.call(sites - 1, "TTL lock"), Reply::Integer(5));
@@ -264,8 +247,8 @@ fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
         let mut cluster = Cluster::of(&[0, 0]);
         cluster.restart(0, lead);
         cluster.pass(5000);
-        assert_eq!(cluster.hosts[0].site.clock.rule.as_ref().unwrap().trust, trust);
-        cluster.hosts[1].site.clock.rule.as_mut().unwrap().trust = Trust::Unconfirmed;
+        assert_eq!(cluster.hosts[0].site.replica.clock.rule.as_ref().unwrap().trust, trust);
+        cluster.hosts[1].site.replica.clock.rule.as_mut().unwrap().trust = Trust::Unconfirmed;
         cluster.link(0);
         cluster.pass(1000);
         cluster.expect(0, &[0]);
@@ -333,7 +316,7 @@ fn a_pause_or_a_slow_link_is_no_wrong_clock() {
         cluster.link(0);
         cluster.pass(35_000);
         cluster.expect(0, &[]);
-        assert!(!cluster.has_told && cluster.hosts.iter().all(|host| host.site.clock().faults == 0));
+        assert!(!cluster.has_warned && cluster.hosts.iter().all(|host| host.site.clock().faults == 0));
     }
 }
 

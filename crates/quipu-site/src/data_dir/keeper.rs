@@ -1,4 +1,4 @@
-//! Everything in the directory but the WAL: snapshots of the content, the list of files, and the removal of old ones.
+//! Everything in the directory but the WAL: snapshots, the list of files, and the removal of old ones.
 
 use std::io;
 
@@ -37,7 +37,7 @@ impl<F: Files> Keeper<F> {
         self.manifest.lacks_snapshot = true;
     }
 
-    /// Begins a snapshot of the content.
+    /// Begins a snapshot.
     pub fn begin_snapshot(&mut self) {
         match self.files.create(UNFINISHED) {
             Ok(file) => self.snapshot = Some((file, 0)),

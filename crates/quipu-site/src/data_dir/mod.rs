@@ -1,8 +1,8 @@
-//! The data directory of a site: its WAL, its snapshots of the content, and its name.
+//! The data directory of a site: its WAL, its snapshots, and its name.
 //!
 //! The WAL holds every frame that the site made or received, in the order in which it learned them. It is a sequence of
-//! files, `segment-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
-//! and a frame. A snapshot of the content, `snapshot-POSITION`, replaces all frames before that position. A start loads the
+//! segments, `log-POSITION`, each named after the position at which it begins. A record consists of its length, a checksum
+//! and a frame. A snapshot, `copy-POSITION`, replaces all frames before that position. A start loads the
 //! newest snapshot and applies the frames after it again.
 //!
 //! # Rules
@@ -13,8 +13,14 @@
 //!   is never read.
 //! - **A start treats what it finds after the last synced position in the same way**, because a killed process may have
 //!   left it unsynced. New frames then never build on frames that a power cut can still take.
-//! - **The file `directory` says what must be there.** Without it, a missing or emptied file would look like a new directory, or
+//! - **The file `folder` says what must be there.** Without it, a missing or emptied file would look like a new directory, or
 //!   like one that was written less.
+//!
+//! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest (`manifest.rs`).
+//! `record.rs` encodes records. `identity.rs` and `behind.rs` recognize a restored directory. `backup.rs` copies one, and
+//! `repair.rs` salvages a damaged one.
+//!
+//! Imports: `replica`, `settings`, `site`.
 
 mod backup;
 mod behind;
@@ -114,7 +120,7 @@ fn replace(files: &impl Files, name: &str, content: &[u8]) -> io::Result<()> {
     replace_with(files, name, |_| Ok(content.to_vec()))
 }
 
-/// Does the same with content that depends on the new file.
+/// Writes a small file atomically, with content that depends on the new file.
 fn replace_with<F: Files>(
     files: &F,
     name: &str,

@@ -8,7 +8,8 @@ use quipu_store::{FrameError, Store};
 use super::manifest::{Manifest, file_name};
 use super::record::{HEAD, Rest, records, rest};
 use super::{File, Files, Tail, distance, read_from, replace};
-use crate::{CausalBuffer, Opened};
+use crate::replica::CausalBuffer;
+use crate::site::Opened;
 
 /// An open directory.
 pub struct Found {
@@ -72,14 +73,14 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
     let content = Opened { store, waiting: CausalBuffer::default(), last_snapshot };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
     let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
-    found.read_wal(files, must.synced.max(last_snapshot))?;
+    found.replay_wal(files, must.synced.max(last_snapshot))?;
     Ok(found)
 }
 
 impl Found {
     /// Applies the WAL, which must be complete up to the position `least`.
-    fn read_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
-        self.drop_garbage(files)?;
+    fn replay_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
+        self.drop_stale_segments(files)?;
         let segments = self.tail.segments.clone();
         if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot) {
             return Err(OpenError::Missing(file_name("log", self.content.last_snapshot)));
@@ -125,7 +126,7 @@ impl Found {
 
     /// Leaves out the oldest files that are covered by the snapshot and not followed by the next one. A power cut can bring
     /// back some of the files that were deleted.
-    fn drop_garbage(&mut self, files: &impl Files) -> Result<(), OpenError> {
+    fn drop_stale_segments(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let segments = &mut self.tail.segments;
         let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot);
         let mut begin = 0;

@@ -11,7 +11,8 @@ use super::manifest::{Manifest, file_name};
 use super::open::read_record;
 use super::record::{HEAD, records};
 use super::{File, Files, Keeper, OpenError, distance, read_from, read_name, write_name};
-use crate::{CausalBuffer, Opened, Settings, Site};
+use crate::settings::Settings;
+use crate::site::Site;
 
 /// The result of a repair.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -162,17 +163,9 @@ impl<F: Files> Repair<'_, F> {
             self.done.keys.extend(store.names());
         }
         self.done.keys.remove(quipu_store::RESERVED);
-        let settings = Settings {
-            address: String::new(),
-            peers: Vec::new(),
-            cluster: NonZeroU64::new(seed),
-            snapshot_after: u64::MAX,
-            snapshot_every: 0,
-            format: store.format(),
-            chunk: CHUNK,
-        };
-        let mut site =
-            Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, seed);
+        let settings =
+            Settings { cluster: NonZeroU64::new(seed), format: store.format(), ..Settings::new("") };
+        let mut site = Site::open(store.into(), settings, seed);
         site.leave(seed.max(1));
         save(to, &mut site.store)
     }

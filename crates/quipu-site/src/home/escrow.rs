@@ -1,262 +1,230 @@
-//! Stocks: pieces move to the site that has buyers for them.
+//! The escrow protocol of stocks: units move to the site that has buyers for them.
 //!
-//! - **A site that has too few pieces asks all linked ones at once.** Each gives what it can, and answers with its version. Once all of that is
-//!   known here, the site knows exactly what the other one has kept.
-//! - **A buyer is refused only after a round of such questions that began after it had come.** So the pieces are sold, or at sites
+//! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers with its version. Once
+//!   all of that is known here, the site knows exactly what the other one has kept.
+//! - **A buyer is refused only after a round of such requests that began after it had come.** So the units are sold, or at sites
 //!   that cannot be reached.
 //! - **If several sites have buyers, they give to the one whose name comes first.** Otherwise each could keep what another needs.
-//! - **What was sold or given away must be on disk before anybody learns of it.** After a power cut the site would sell it again.
+//! - **What was sold or transferred must be on disk before anybody learns of it.** `replica/holdback.rs` ensures that.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quipu_crdt::{NodeName, VersionVector, wire};
-use quipu_store::{Output, Recording};
+use quipu_store::Store;
 use serde_bytes::Bytes;
 
-use crate::Site;
-use crate::protocol::message::Message;
-use crate::replication::peer::{AWAY, Peer};
-use crate::site::{Effect, Now};
-use crate::wal::Wal;
-
-/// Time without an answer after which a site counts as unreachable, in milliseconds.
-const SILENCE: u64 = 2000;
+use crate::protocol::{EXTENDED_MESSAGES, Message, Task};
+use crate::replica::Cx;
+use crate::replication::{MAX_SILENCE, Peer, Peers};
 
 /// Time within which a site that asks again is given more than it needs, in milliseconds.
 const BUSY: u64 = 10_000;
 
-/// The stocks for which this site has buyers, and its escrow with other sites.
+/// The stocks for which this site has buyers.
 #[derive(Default)]
 pub(crate) struct Escrow {
-    /// The latest questions about each stock, by stored name.
+    /// The latest round for each stock, by stored name.
     rounds: BTreeMap<Vec<u8>, Round>,
     last: u64,
-    /// The end of the WAL after the latest sale or gift.
-    traded: u64,
 }
 
-/// A question to all linked sites.
+/// The units that a site requests.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Demand {
+    /// The number of the round.
+    pub(crate) number: u64,
+    /// The units that the buyers lack.
+    pub(crate) needed: i64,
+    /// The units beyond those, for a site that sells much.
+    pub(crate) more: i64,
+}
+
+/// A request to all linked sites.
 #[derive(Default)]
 struct Round {
-    number: u64,
-    /// The time of the question.
+    demand: Demand,
+    /// The time of the request.
     since: u64,
-    /// The newest buyer at that time.
+    /// The ticket of the newest buyer at that time.
     newest: u64,
-    /// The number of pieces that the buyers lack, and of those that the site wants beyond that.
-    needed: i64,
-    more: i64,
-    asked: BTreeMap<NodeName, Answer>,
+    asked: BTreeMap<NodeName, Grant>,
 }
 
-/// The state of a question to one site.
-enum Answer {
+/// The state of the request to one site.
+enum Grant {
     Unsent,
     Awaited,
     /// The site has kept what it has after these changes.
     Given(VersionVector),
 }
 
-impl Site {
-    /// Returns true if buyers wait for other sites.
-    pub fn has_buyers(&self) -> bool {
-        !self.escrow.rounds.is_empty()
+/// The result of a round.
+#[derive(Default)]
+pub(super) struct Verdict {
+    /// The tickets of the buyers for whom there are too few units, each with its error.
+    pub(super) refused: Vec<(u64, String)>,
+    /// True if this site has enough for one of the buyers. Time alone can make the units of a new stock available.
+    pub(super) can_sell: bool,
+}
+
+impl Escrow {
+    pub(super) fn note_buyer(&mut self, stock: &[u8]) {
+        self.rounds.entry(stock.to_vec()).or_default();
     }
 
-    /// Returns true if the WAL has sales or gifts that are not on disk.
-    pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
-        self.escrow.traded > 0 && self.escrow.traded > wal.synced()
-    }
-
-    /// Notes that everything which was sold or given away is in the WAL.
-    pub(crate) fn note_escrow(&mut self, wal: &impl Wal) {
-        if self.store.take_traded() {
-            self.escrow.traded = wal.end();
+    /// Forgets a stock without buyers, unless it has sold much.
+    pub(super) fn expire(&mut self, stock: &[u8], now: u64) {
+        if self.rounds.get(stock).is_some_and(|round| now - round.since >= BUSY) {
+            self.rounds.remove(stock);
         }
     }
 
-    /// Notes that a client waits for pieces of a stock.
-    pub(crate) fn await_pieces(&mut self, name: &[u8]) {
-        self.escrow.rounds.entry(name.to_vec()).or_default();
-    }
-
-    /// Returns the error for a buyer if there is no other site that could be asked.
-    pub(crate) fn refuse_at_once(&self, name: &[u8], wanted: i64) -> Option<Vec<u8>> {
-        let is_alone = self.decides() && self.suppliers().next().is_none();
-        let refusal = self.store.stock(name).refusal(wanted, |_| false).filter(|_| is_alone);
-        refusal.map(|refusal| error(&refusal))
-    }
-
-    /// Refuses the buyers for whom there are too few pieces, and begins the next round for the others.
-    pub(crate) fn escrow(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let mut has_decided = false;
-        for (name, round) in std::mem::take(&mut self.escrow.rounds) {
-            let buyers = self.buyers(&name);
-            if buyers.is_empty() {
-                if now.steady - round.since < BUSY {
-                    self.escrow.rounds.insert(name, round);
-                }
-                continue;
-            }
-            // A site that does not have what the linked ones know may not even know all members.
-            if !self.decides() || !self.is_over(&round, now) {
-                self.escrow.rounds.insert(name, round);
-                continue;
-            }
-            let stock = self.store.stock(&name);
-            let is_reachable = |site: &str| self.has_answered(&round, NodeName::new(site));
-            let judged = buyers.iter().filter(|(buyer, _)| *buyer <= round.newest);
-            let refused: Vec<(u64, String)> = judged
-                .filter_map(|(buyer, wanted)| Some((*buyer, stock.refusal(*wanted, is_reachable)?)))
-                .collect();
-            for (buyer, refusal) in &refused {
-                has_decided |= self.end_wait(*buyer, error(refusal), out);
-            }
-            let left = buyers.iter().filter(|(buyer, _)| refused.iter().all(|(refused, _)| refused != buyer));
-            let wanted = left.fold(0, |sum: i64, (_, wanted)| sum.saturating_add(*wanted));
-            if buyers.iter().any(|(_, wanted)| *wanted <= stock.here) {
-                // Time alone can make the pieces of a new stock available.
-                self.store.note_ready(&name);
-            }
-            let next =
-                if wanted > 0 { self.next_round(&round, (wanted - stock.here).max(0), now) } else { round };
-            self.escrow.rounds.insert(name, next);
-        }
-        if has_decided {
-            self.commit_results(wal, now);
-        }
-    }
-
-    /// Sends the questions that a site has to receive now.
-    pub(crate) fn ask_for_pieces(&mut self, site: NodeName, out: &mut Vec<Effect>) {
-        for (name, round) in &mut self.escrow.rounds {
-            let Some(answer @ Answer::Unsent) = round.asked.get_mut(&site) else { continue };
-            *answer = Answer::Awaited;
-            let (number, needed, more) = (round.number, round.needed, round.more);
-            let message = Message::EscrowRequest { stock: Bytes::new(name), number, needed, more };
-            out.push(Effect::Send(site, message.encode()));
-        }
-    }
-
-    /// Gives pieces to a site that has buyers, and answers. At most half of what is not needed there leaves this site.
-    pub(crate) fn give_pieces(
+    /// Judges the buyers of a stock if its round is over, and begins the next round for the remaining ones. Each buyer has a
+    /// ticket and a number of units. `newest` is the latest ticket.
+    pub(super) fn judge(
         &mut self,
-        site: NodeName,
-        (name, number, needed, more): (&[u8], u64, i64, i64),
-        wal: &mut impl Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) {
-        if self.is_loading() {
-            return;
-        }
-        let (here, needed, more) = (self.store.stock(name).here, needed.max(0), more.max(0));
-        let keeps = !self.buyers(name).is_empty() && self.name() < site;
-        let count = here.min(needed.saturating_add(more.min((here - needed).max(0) / 2)));
-        if count > 0 && !keeps && self.store.give_stock(name, count, site.as_str()) {
-            self.commit(wal, now);
-        }
-        let version = wire::encode(&self.store.frontier());
-        let message = Message::EscrowGrant { stock: Bytes::new(name), number, version: Bytes::new(&version) };
-        out.push(Effect::Send(site, message.encode()));
-    }
-
-    /// Gives all pieces of the stocks at some cells of the store to another site. Returns false if there is none that can take them.
-    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
-        let heir = self.suppliers().max_by_key(|site| self.peer(*site).map(Peer::known));
-        let mut stocks = self.store.own_stocks(cells).into_iter();
-        stocks.all(|(name, pieces)| {
-            heir.is_some_and(|heir| self.store.give_stock(&name, pieces, heir.as_str()))
-        })
-    }
-
-    /// Notes the answer of a site, which has given what it could up to this version.
-    pub(crate) fn note_answer(&mut self, site: NodeName, name: &[u8], number: u64, version: VersionVector) {
-        let round = self.escrow.rounds.get_mut(name).filter(|round| round.number == number);
-        if let Some(answer) = round.and_then(|round| round.asked.get_mut(&site)) {
-            *answer = Answer::Given(version);
-        }
-    }
-
-    /// Returns the linked sites that can be asked.
-    fn suppliers(&self) -> impl Iterator<Item = NodeName> {
-        self.peers().filter(|(_, peer)| peer.is_linked() && peer.reads() >= AWAY).map(|(name, _)| name)
-    }
-
-    fn next_round(&mut self, previous: &Round, needed: i64, now: Now) -> Round {
-        self.escrow.last += 1;
-        let is_busy = previous.number > 0 && now.steady - previous.since < BUSY;
-        let more = if is_busy { previous.more.saturating_mul(2).max(needed) } else { 0 };
-        let asked = self.suppliers().map(|site| (site, Answer::Unsent)).collect();
-        Round {
-            number: self.escrow.last,
-            since: now.steady,
-            newest: self.queue.newest(),
-            needed,
-            more,
-            asked,
-        }
-    }
-
-    /// Returns true if all linked sites have answered, or their time is over.
-    fn is_over(&self, round: &Round, now: Now) -> bool {
-        let has_ended = |site: &NodeName| {
-            self.peer(*site).is_none_or(|peer| !peer.is_linked()) || self.has_answered(round, *site)
+        name: &[u8],
+        buyers: &[(u64, i64)],
+        newest: u64,
+        peers: &Peers,
+        cx: &Cx<'_>,
+    ) -> Verdict {
+        let Some(round) = self.rounds.get_mut(name).filter(|round| round.is_over(peers, cx)) else {
+            return Verdict::default();
         };
-        now.steady - round.since >= SILENCE || round.asked.keys().all(has_ended)
+        let stock = cx.store.stock(name);
+        let mut verdict = Verdict::default();
+        let mut wanted: i64 = 0;
+        for &(ticket, units) in buyers {
+            let refusal =
+                || stock.refusal(units, |site: &str| round.has_answered(NodeName::new(site), cx.store));
+            match (ticket <= round.newest).then(refusal).flatten() {
+                Some(refusal) => verdict.refused.push((ticket, refusal)),
+                None => wanted = wanted.saturating_add(units),
+            }
+            verdict.can_sell |= units <= stock.here;
+        }
+        if wanted > 0 {
+            self.last += 1;
+            let needed = (wanted - stock.here).max(0);
+            let is_busy = round.demand.number > 0 && cx.now.steady - round.since < BUSY;
+            let more = if is_busy { round.demand.more.saturating_mul(2).max(needed) } else { 0 };
+            let asked = peers.reading(EXTENDED_MESSAGES).map(|site| (site, Grant::Unsent)).collect();
+            *round = Round {
+                demand: Demand { number: self.last, needed, more },
+                since: cx.now.steady,
+                newest,
+                asked,
+            };
+        }
+        verdict
     }
 
-    /// Returns true if this site knows what another one has kept.
-    fn has_answered(&self, round: &Round, site: NodeName) -> bool {
-        matches!(round.asked.get(&site), Some(Answer::Given(latest)) if self.store.knows(latest))
+    /// Sends the requests that a site has to receive now.
+    pub(crate) fn send(&mut self, site: NodeName, cx: &mut Cx<'_>) {
+        for (name, round) in &mut self.rounds {
+            let Some(grant @ Grant::Unsent) = round.asked.get_mut(&site) else { continue };
+            *grant = Grant::Awaited;
+            let Demand { number, needed, more } = round.demand;
+            cx.send(site, &Message::EscrowRequest { stock: Bytes::new(name), number, needed, more });
+        }
+    }
+
+    /// Notes the answer of a site, which has transferred what it could up to this version.
+    pub(crate) fn note_grant(&mut self, site: NodeName, stock: &[u8], number: u64, version: VersionVector) {
+        let round = self.rounds.get_mut(stock).filter(|round| round.demand.number == number);
+        if let Some(grant) = round.and_then(|round| round.asked.get_mut(&site)) {
+            *grant = Grant::Given(version);
+        }
+    }
+
+    pub(crate) fn has_buyers(&self) -> bool {
+        !self.rounds.is_empty()
+    }
+
+    /// Returns the stored names of the stocks that have or recently had buyers.
+    pub(super) fn stocks(&self) -> Vec<Vec<u8>> {
+        self.rounds.keys().cloned().collect()
     }
 }
 
-fn error(text: &str) -> Vec<u8> {
-    let mut reply = Recording::default();
-    reply.error(text);
-    reply.0
+impl Round {
+    /// Returns true if all linked sites have answered, or their time is over.
+    fn is_over(&self, peers: &Peers, cx: &Cx<'_>) -> bool {
+        let has_ended = |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
+        cx.now.steady - self.since >= MAX_SILENCE || self.asked.keys().all(has_ended)
+    }
+
+    /// Returns true if this site knows what another one has kept.
+    fn has_answered(&self, site: NodeName, store: &Store) -> bool {
+        matches!(self.asked.get(&site), Some(Grant::Given(latest)) if store.knows(latest))
+    }
+}
+
+/// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves this site.
+/// `has_buyers` is true if clients wait for the stock here, too.
+pub(super) fn grant(site: NodeName, stock: &[u8], demand: Demand, has_buyers: bool, cx: &mut Cx<'_>) {
+    let here = cx.store.stock(stock).here;
+    let needed = demand.needed.max(0);
+    let count = here.min(needed.saturating_add(demand.more.min((here - needed) / 2).max(0)));
+    let keeps = has_buyers && cx.name() < site;
+    if count > 0 && !keeps && cx.store.give_stock(stock, count, site.as_str()) {
+        cx.commit();
+    }
+    let version = wire::encode(&cx.store.frontier());
+    let version = Bytes::new(&version);
+    cx.send(site, &Message::EscrowGrant { stock: Bytes::new(stock), number: demand.number, version });
+}
+
+/// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
+pub(super) fn refuse_at_once(task: &Task, store: &mut Store, peers: &Peers) -> Option<String> {
+    let units = task.units().filter(|_| peers.reading(EXTENDED_MESSAGES).next().is_none())?;
+    store.select(task.database).ok()?;
+    let name = store.name_of(&task.key).into_owned();
+    store.select_all();
+    store.stock(&name).refusal(units, |_| false)
+}
+
+/// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.
+pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
+    let successor = peers.reading(EXTENDED_MESSAGES).max_by_key(|site| peers.get(*site).map(Peer::known));
+    let mut stocks = store.own_stocks(cells).into_iter();
+    stocks.all(|(name, units)| successor.is_some_and(|site| store.give_stock(&name, units, site.as_str())))
 }
 
 #[cfg(test)]
 mod tests {
     use quipu_crdt::Lattice;
-    use quipu_store::{FORMAT, Replies};
 
     use super::*;
-    use crate::replica::confirmed::tests::Unwritten;
-    use crate::snapshot::tests::site;
-    use crate::{Input, MemoryWal};
+    use crate::testing::Host;
+    use crate::{Effect, Input, Wal};
 
     #[test]
-    fn a_gift_is_not_sent_before_it_is_on_disk() {
-        let (mut paris, mut wal, mut out) = (site("paris"), Unwritten(MemoryWal::default(), 0), Vec::new());
-        assert_eq!(paris.link(&site("tokyo").hello(0, Vec::new())), Ok(true));
-        paris.store.write_format(FORMAT);
+    fn a_transfer_is_not_sent_before_it_is_on_disk() {
+        let mut paris = Host::new("paris");
+        paris.link_to("tokyo", 1);
         paris.store.set_directories(vec![7]);
-        paris.store.execute(&[b"QUIPU.STOCK", b"ADD", b"tickets", b"5"], &mut Replies::default());
-        paris.step(Input::Tick, &mut wal, Now::default(), &mut out);
-        wal.1 = wal.end();
-        paris.give_pieces("tokyo".into(), (b"tickets", 1, 2, 0), &mut wal, Now::default(), &mut out);
+        paris.call("QUIPU.STOCK ADD tickets 5");
+        paris.step(Input::Tick);
+        paris.wal.written = Some(paris.wal.end());
+        grant("tokyo".into(), b"tickets", Demand { number: 1, needed: 2, more: 0 }, false, &mut paris.cx());
         assert_eq!(paris.store.stock(b"tickets").here, 3);
-        assert!(paris.sendable(&wal) < wal.end());
-        wal.1 = wal.end();
-        assert_eq!(paris.sendable(&wal), wal.end());
+        assert!(paris.site.replica.holdback.sendable(&paris.wal) < paris.wal.end());
+        paris.wal.written = None;
+        assert_eq!(paris.site.replica.holdback.sendable(&paris.wal), paris.wal.end());
     }
 
-    /// Otherwise a buyer could be refused although a third site has just given pieces to the one that answers.
+    /// Otherwise a buyer could be refused although a third site has just given units to the one that answers.
     #[test]
-    fn an_answer_comes_after_all_gifts_that_the_site_has_received() {
-        let (mut paris, mut tokyo, mut wal) = (site("paris"), site("tokyo"), MemoryWal::default());
-        for frame in tokyo.store.take_frames().collect::<Vec<_>>() {
-            paris.learn(frame.bytes, &mut wal, Now::default()).unwrap();
-        }
-        let mut out = Vec::new();
-        paris.give_pieces("oslo".into(), (b"tickets", 1, 5, 0), &mut wal, Now::default(), &mut out);
-        let Some(Effect::Send(_, message)) = out.pop() else { panic!("no answer") };
+    fn an_answer_comes_after_all_transfers_that_the_site_has_received() {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        paris.learn(tokyo.store.take_frames());
+        grant("oslo".into(), b"tickets", Demand { number: 1, needed: 5, more: 0 }, false, &mut paris.cx());
+        let Some(Effect::Send(_, message)) = paris.out.pop() else { panic!("no answer") };
         let Some(Message::EscrowGrant { version, .. }) = Message::decode(&message) else {
-            panic!("another message")
+            panic!("no grant")
         };
         assert!(wire::decode::<VersionVector>(version).unwrap().includes(&tokyo.store.version()));
     }

@@ -1,26 +1,22 @@
-//! Tasks: the commands that a home runs for a client of any site.
+//! The execution of tasks at their home, and its reversal for a client that has gone.
 
-use std::collections::BTreeSet;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use quipu_store::{Caller, Command, Gauges, Output, Recording, Replies, Reply, Store, play};
-use serde::{Deserialize, Serialize};
-use serde_bytes::{ByteBuf, Bytes};
+use serde_bytes::Bytes;
 
-use crate::home::blocked::is_null;
-use crate::home::requests::is_digest;
-use crate::home::routing::{Place, SEVERAL};
-use crate::protocol::message::Message;
-use crate::shared_log::READERS;
-use crate::site::Effect;
-use crate::{Peer, Site};
+use super::readiness::Readiness;
+use super::watch::is_digest;
+use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch, hands_out};
+use crate::replica::Replica;
+use crate::replication::Peers;
 
 /// The error in place of a reply beyond the limit.
 const TOO_LARGE: &str =
     "ERR the reply is too large for a command that runs at the home: ask for less at a time";
 
-/// The same for a command that may have changed something.
+/// The error in place of a reply beyond the limit, if the command may have changed something.
 const RAN_TOO_LARGE: &str = "ERR the command has run at the home, but its reply is too large to be returned";
 
 /// The error for a command that would take something after the reply of its transaction has reached the limit.
@@ -30,40 +26,13 @@ const NOT_RUN: &str =
 /// Bytes that each command of a transaction may reply with beyond the limit, so that short replies always arrive.
 const MIN_REPLY: usize = 256;
 
-/// Commands that a home runs together.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Task {
-    /// A key whose home decides.
-    pub key: ByteBuf,
-    /// The database of the client.
-    pub database: usize,
-    /// The commands. There are none if the client does not wait any more.
-    pub commands: Vec<Vec<ByteBuf>>,
-    /// The watched keys of a transaction, as they are stored, each with the [digest](Site::watch_digest) that the client relies on.
-    pub watched: Option<Vec<(ByteBuf, [u8; 20])>>,
-    /// The user of the client, if the home must check what the commands do. Otherwise empty.
-    pub user: String,
-}
+/// Maximum size of the reply to one task, in bytes. The last string may exceed it.
+const MAX_REPLY: usize = 256 << 20;
 
-impl Task {
-    /// The error for a task for which a site has no [room](Site::has_room_for).
-    pub const NO_ROOM: &str =
-        "OOM too many bytes of commands wait for their home or for an element: the command has not run";
+/// The memory that a forwarded transaction may take beyond its arguments, in bytes. Its changes cannot move to the disk meanwhile.
+const MAX_GROWTH: u64 = 256 << 20;
 
-    /// Returns true if the task is one command that may take something.
-    pub(crate) fn can_put_back(&self) -> bool {
-        let [args] = &self.commands[..] else { return false };
-        self.pieces().is_some() || hands_out(&args.iter().map(|arg| &arg[..]).collect::<Vec<_>>())
-    }
-
-    /// Returns the approximate memory of the task, in bytes.
-    pub(crate) fn size(&self) -> usize {
-        let args = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
-        size_of::<Self>() + self.key.len() + args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum::<usize>()
-    }
-}
-
-/// Knows what users may do.
+/// The permissions of users, and the host's measures for scripts.
 pub trait Guard: Send + Sync + RefUnwindSafe {
     /// Returns the error if a user may not run a command, which can be one of a script.
     fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String>;
@@ -75,99 +44,105 @@ pub trait Guard: Send + Sync + RefUnwindSafe {
     fn gauges(&self) -> Gauges;
 }
 
-impl Site {
+/// The permissions and limits under which tasks run.
+#[derive(Default)]
+pub(crate) struct Executor {
+    guard: Option<Arc<dyn Guard>>,
+    /// A lower limit than [`MAX_REPLY`].
+    max_reply: Option<usize>,
+}
+
+impl Executor {
+    pub(crate) fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
+        self.guard = guard;
+    }
+
+    pub(crate) fn limit_replies(&mut self, bytes: usize) {
+        self.max_reply = Some(bytes.min(MAX_REPLY));
+    }
+
     /// Executes a task, and returns the recorded reply.
-    pub(crate) fn run(&mut self, task: &Task, out: &mut Vec<Effect>) -> Vec<u8> {
+    pub(super) fn run(
+        &self,
+        task: &Task,
+        readiness: &Readiness,
+        store: &mut Store,
+        replica: &Replica,
+        peers: &Peers,
+        out: &mut Vec<Effect>,
+    ) -> Vec<u8> {
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
-            if watched.iter().any(|(name, digest)| !is_digest(digest) || self.store.digest(name) != *digest) {
-                reply.null_array();
-                return reply.0;
+            if watched.iter().any(|(name, digest)| !is_digest(digest) || store.digest(name) != *digest) {
+                return record(Recording::null_array);
             }
             reply.array(task.commands.len());
         }
         let mut client = Client {
-            site: self,
-            database: task.database,
-            user: &task.user,
+            task,
+            guard: self.guard.as_deref(),
+            limit: self.max_reply.unwrap_or(MAX_REPLY),
             is_full: false,
             ceiling: None,
+            readiness,
+            store,
+            replica,
+            peers,
             out,
         };
         for args in &task.commands {
-            let (args, begin): (Vec<&[u8]>, _) = (args.iter().map(|arg| &arg[..]).collect(), reply.0.len());
+            let args = arg_slices(args);
+            let begin = reply.0.len();
             client.execute_within_limit(&args, &mut reply);
-            if task.watched.is_some() && begins_batch(&args) && !is_status(&reply.0[begin..]) {
-                return batch_refusal(reply.0.split_off(begin));
+            let own = &reply.0[begin..];
+            if task.watched.is_some() && begins_batch(&args) && !matches!(decode(own)[..], [Reply::Status(_)])
+            {
+                // The transaction ends with this error, or with null as after `WATCH`.
+                return if is_null(own) { record(Recording::null_array) } else { own.to_vec() };
             }
         }
         reply.0
     }
-
-    /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
-    /// that was moved to another list stays there, where programs look for unfinished work.
-    pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
-        let Some(args) = task.commands.first().filter(|_| task.can_put_back()) else { return };
-        let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
-        let mut replies = Replies::default();
-        play(reply, &mut replies);
-        let replies = replies.take();
-        let addition = match (task.pieces(), &replies[..]) {
-            // A buyer with an id asks again.
-            (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
-                Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
-            }
-            _ => addition_of(&args, replies.iter().flat_map(texts).collect()),
-        };
-        if let Some(args) = addition.filter(|_| self.store.select(task.database).is_ok()) {
-            self.call(&args.iter().map(Vec::as_slice).collect::<Vec<_>>());
-            self.store.select_all();
-        }
-    }
 }
 
-/// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be counted already. It is
-/// the first command.
-pub fn begins_batch(args: &[&[u8]]) -> bool {
-    args.len() > 2 && args[0].eq_ignore_ascii_case(b"quipu.from")
+/// Puts back what a task has taken for a client that has gone.
+pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
+    let Some(args) = task.commands.first().filter(|_| task.can_put_back()) else { return };
+    let args = arg_slices(args);
+    let addition = match (task.units(), &decode(reply)[..]) {
+        // A buyer with an id asks again.
+        (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
+            Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
+        }
+        (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
+    };
+    if let Some(args) = addition.filter(|_| store.select(task.database).is_ok()) {
+        store.execute(&args.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut Replies::default());
+        store.select_all();
+    }
 }
 
 /// Returns a recorded error.
-pub(crate) fn error(text: &str) -> Vec<u8> {
+pub(super) fn error(text: &str) -> Vec<u8> {
+    record(|reply| reply.error(text))
+}
+
+/// Returns true if a command that waits has found nothing.
+pub(super) fn is_null(reply: &[u8]) -> bool {
+    // A null takes one byte, and other replies can be large.
+    reply.len() == 1 && decode(reply) == [Reply::Null]
+}
+
+fn record(write: impl FnOnce(&mut Recording)) -> Vec<u8> {
     let mut reply = Recording::default();
-    reply.error(text);
+    write(&mut reply);
     reply.0
 }
 
-/// Returns true if the reply of a call may be the only snapshot of something. Such a reply is no larger than the call's keys, or has the
-/// limit of scripts.
-fn hands_out(args: &[&[u8]]) -> bool {
-    let Some(command) = Command::find(args) else { return false };
-    match command.name {
-        "getdel" | "getset" | "lmove" | "blmove" => true,
-        "set" => args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get")),
-        "xreadgroup" => {
-            let mut streams = BTreeSet::new();
-            command.keys_in(&args[1..]).all(|at| streams.insert(args[at + 1]))
-        }
-        name => name.contains("pop") || command.is_script() && command.writes,
-    }
-}
-
-/// Returns the reply to a transaction that this reply to its first command has ended: an error, or null as after `WATCH`.
-fn batch_refusal(reply: Vec<u8>) -> Vec<u8> {
-    if !is_null(&reply) {
-        return reply;
-    }
-    let mut null = Recording::default();
-    null.null_array();
-    null.0
-}
-
-fn is_status(reply: &[u8]) -> bool {
+fn decode(recorded: &[u8]) -> Vec<Reply> {
     let mut replies = Replies::default();
-    play(reply, &mut replies);
-    matches!(replies.take()[..], [Reply::Status(_)])
+    play(recorded, &mut replies);
+    replies.take()
 }
 
 /// Returns the texts in a reply.
@@ -200,18 +175,20 @@ fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> 
     Some([vec![command.to_vec(), key], taken].concat())
 }
 
-/// The memory that a forwarded transaction may take beyond its arguments, in bytes. Its changes cannot move to the disk meanwhile.
-const MAX_GROWTH: u64 = 256 << 20;
-
-/// Executes commands as those of a client.
+/// The caller of a task's commands, in place of the client.
 struct Client<'a> {
-    site: &'a mut Site,
-    database: usize,
-    user: &'a str,
+    task: &'a Task,
+    guard: Option<&'a dyn Guard>,
+    /// The maximum size of all replies, in bytes.
+    limit: usize,
     /// True once a reply was too large. Further attempts would each take the time to fill the limit.
     is_full: bool,
     /// The allocated memory beyond which commands that need more fail. It is set by the first of them.
     ceiling: Option<u64>,
+    readiness: &'a Readiness,
+    store: &'a mut Store,
+    replica: &'a Replica,
+    peers: &'a Peers,
     out: &'a mut Vec<Effect>,
 }
 
@@ -223,11 +200,11 @@ impl Client<'_> {
             return reply
                 .error("OOM this transaction needs too much memory at the home: the command has not run");
         }
-        let (begin, limit) = (reply.0.len(), self.site.requests.limits.reply);
+        let begin = reply.0.len();
         if hands_out(args) {
-            return if begin < limit { self.execute(args, reply) } else { reply.error(NOT_RUN) };
+            return if begin < self.limit { self.execute(args, reply) } else { reply.error(NOT_RUN) };
         }
-        let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { limit });
+        let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(args, reply)) {
             self.is_full = true;
             let writes = Command::find(args).is_none_or(|command| command.writes);
@@ -237,8 +214,8 @@ impl Client<'_> {
 
     /// Returns false if a command needs memory, and the earlier ones have taken far more than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
-        let grows = || Command::find(args).is_some_and(|command| command.grows);
-        let allocated = self.site.guard.as_ref().and_then(|guard| guard.gauges().allocated);
+        let grows = || args.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
+        let allocated = self.guard.and_then(|guard| guard.gauges().allocated);
         let Some(allocated) = allocated.filter(|_| grows()).map(|allocated| allocated()) else { return true };
         let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
         // An argument is also copied into the key and into the frame.
@@ -249,14 +226,14 @@ impl Client<'_> {
     fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
         match Command::find(args) {
             Some(command) if command.is_script() && command.takes(args.len()) => {
-                match self.site.store.begin_script(command, &args[1..]) {
+                match self.store.begin_script(command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
                     Err(problem) => out.error(&problem),
                 }
             }
             Some(command) => self.call(command, args, out),
             None if args.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
-                self.site.store.function(&args[1..], out);
+                self.store.function(&args[1..], out);
             }
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
@@ -264,16 +241,15 @@ impl Client<'_> {
     }
 
     fn refusal(&self, args: &[&[u8]]) -> Option<String> {
-        let guard = self.site.guard.as_ref().filter(|_| !self.user.is_empty())?;
-        guard.refuse(self.user, args)
+        let guard = self.guard.filter(|_| !self.task.user.is_empty())?;
+        guard.refuse(&self.task.user, args)
     }
 
     /// Delivers a message at this site, and sends it to all linked ones.
     fn publish(&mut self, channel: &[u8], payload: &[u8]) {
         let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
-        let linked = self.site.peers().filter(|(_, peer)| Peer::is_linked(peer));
-        self.out.extend(linked.map(|(name, _)| Effect::Send(name, message.encode())));
-        if self.site.shared_log.is_some() {
+        self.out.extend(self.peers.linked_names().map(|name| Effect::Send(name, message.encode())));
+        if self.replica.uses_shared_log() {
             self.out.push(Effect::Send(READERS.into(), message.encode()));
         }
         self.out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
@@ -282,24 +258,24 @@ impl Client<'_> {
 
 impl Caller for Client<'_> {
     fn store(&mut self) -> &mut Store {
-        &mut self.site.store
+        self.store
     }
 
     fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
-        if self.site.refusal(command.grows && !self.site.store.allows_oom()).is_some() {
+        if self.replica.refusal(command.call_grows(args) && !self.store.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Some(problem) = self.refusal(args) {
             return out.error(&problem);
         }
-        if let Err(problem) = self.site.store.select(self.database) {
+        if let Err(problem) = self.store.select(self.task.database) {
             return out.error(problem);
         }
-        match self.site.refuse_elsewhere(command, &args[1..]) {
+        match self.readiness.refusal(command, &args[1..], self.store, self.replica) {
             Some(problem) => out.error(&problem),
-            None => self.site.store.run(command, &args[1..], out),
+            None => self.store.run(command, &args[1..], out),
         }
-        self.site.store.select_all();
+        self.store.select_all();
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
@@ -307,18 +283,15 @@ impl Caller for Client<'_> {
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        self.site
-            .guard
-            .as_ref()
-            .map_or_else(|| self.site.store.allows(args), |guard| guard.allows(self.user, args))
+        self.guard.map_or_else(|| self.store.allows(args), |guard| guard.allows(&self.task.user, args))
     }
 
     fn database(&self) -> usize {
-        self.database
+        self.task.database
     }
 
     fn is_full(&self) -> bool {
-        self.site.refusal(true).is_some()
+        self.replica.refusal(true).is_some()
     }
 
     fn is_remote(&self) -> bool {
@@ -326,7 +299,7 @@ impl Caller for Client<'_> {
     }
 
     fn gauges(&self) -> Option<Gauges> {
-        self.site.guard.as_ref().map(|guard| guard.gauges())
+        self.guard.map(Guard::gauges)
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
@@ -345,42 +318,22 @@ impl Caller for Client<'_> {
     }
 }
 
-impl Site {
-    /// Sets what users may do. `None` allows everything.
-    pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
-        self.guard = guard;
-    }
-
-    /// Returns the error for a command that a script or a transaction cannot run here, because its keys have another home.
-    pub fn refuse_elsewhere(&self, command: &Command, arguments: &[&[u8]]) -> Option<String> {
-        if !self.may_forward() {
-            return None;
-        }
-        match self.place(command, arguments, true) {
-            place if self.is_here(&place) => None,
-            Place::Home { site, .. } => {
-                Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
-            }
-            _ => Some(SEVERAL.to_owned()),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{Host, task};
 
     /// A buyer can leave at the moment at which it is served.
     #[test]
-    fn pieces_of_a_buyer_who_has_gone_are_sold_again() {
-        let mut paris = crate::snapshot::tests::site("paris");
-        let buy = ["QUIPU.STOCK", "TAKE", "k", "3"].map(|arg| ByteBuf::from(arg.as_bytes()));
-        let task = Task { key: ByteBuf::from("k"), commands: vec![buy.into()], ..Task::default() };
-        paris.call(&[b"QUIPU.STOCK", b"ADD", b"k", b"5"]);
-        let reply = paris.run(&task, &mut Vec::new());
+    fn units_of_a_buyer_who_has_gone_are_sold_again() {
+        let mut paris = Host::new("paris");
+        let task = task("QUIPU.STOCK TAKE k 3");
+        paris.call("QUIPU.STOCK ADD k 5");
+        let (cx, homes, peers) = paris.parts();
+        let replies = [(); 2]
+            .map(|()| homes.executor.run(&task, &homes.readiness, cx.store, cx.replica, peers, cx.out));
         assert_eq!(paris.store.stock(b"k").here, 2);
-        let refusal = paris.run(&task, &mut Vec::new());
-        for reply in [reply, refusal] {
+        for reply in replies {
             paris.put_back(&task, &reply);
             assert_eq!(paris.store.stock(b"k").here, 5);
         }

@@ -1,227 +1,89 @@
-//! Periodic work: expiry, sums of earlier incarnations, the part of the WAL that is still needed, missing values and links.
+//! The periodic work that depends on what all members have. This file drops what no site needs any more.
+//!
+//! `membership.rs` asks for links and chooses the format, `expiry.rs` removes expired keys, and `values.rs` requests missing values.
+//!
+//! Imports: `protocol`, `replica`, `replication`, `shared_log`.
 
-mod absence;
-pub(crate) mod values;
+pub(crate) mod expiry;
+mod membership;
+mod values;
 
-use std::num::NonZeroU64;
+use quipu_crdt::{NodeName, VersionVector};
 
-use quipu_crdt::{Dot, Lattice, NodeName, VersionVector};
-use quipu_store::OLDEST;
-use serde_bytes::Bytes;
+use crate::protocol::Effect;
+use crate::replica::{Cx, members};
+use crate::replication::{Peer, Peers};
+use crate::shared_log::SharedLog;
+pub(crate) use membership::Membership;
+pub(crate) use values::MissingValues;
 
-use crate::Site;
-use crate::protocol::message::Message;
-use crate::replication::peer::Peer;
-use crate::site::{Effect, Now};
-use crate::wal::Wal;
-
-/// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because two sites could
-/// otherwise connect to each other at the same moment again and again.
-const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
-
-/// Maximum expired keys that are removed at a time. They are hidden already, so nobody sees the difference.
-const MAX_EXPIRED: usize = 250;
-
-impl Site {
-    pub(crate) fn tick(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        self.store.set_time(now.wall);
-        self.open_if_complete();
-        if !self.is_loading() {
-            self.introduce();
-        }
-        self.commit(wal, now);
-        if self.next_ask == 0 {
-            // A frame can be stuck since the start.
-            self.free_stuck(wal, now);
-            self.next_ask = now.steady;
-        }
-        self.save_if_due(wal, now, out);
-        let others = self.others();
-        self.tend_clock(&others);
-        self.tend_refusals(&others, now, out);
-        if self.only_reads() {
-            return self.tend_reader(&others, wal, now, out);
-        }
-        self.other_members.clone_from(&others);
-        self.choose_format(&others);
-        self.drop_wal(&others, now, out);
-        self.fold(&others);
-        self.prepare_flushes(&others);
-        self.prepare_read();
-        // A site that is joining is linked, but no member yet.
-        let linked = self.peers.iter().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| *name);
-        self.store.settle(&others.iter().copied().chain(linked).collect::<Vec<_>>());
-        if self.store.has_ids() && !self.is_clock_unverified() {
-            let known_by_all = self.known_by_all(&others);
-            self.store.forget_ids(&others, &known_by_all);
-        }
-        self.prepare_to_decide(&others, now);
-        self.catch_up(now);
-        self.expire(now);
-        self.tell_away(out);
-        if !self.is_loading() {
-            self.ask_for_values(now, out);
-        }
-        self.dial(now, out);
+/// Releases the WAL that no site needs, up to the position `covered` of the newest snapshot.
+pub(crate) fn trim_wal(
+    covered: u64,
+    others: &[NodeName],
+    peers: &mut Peers,
+    shared_log: Option<&mut SharedLog>,
+    cx: &mut Cx<'_>,
+) {
+    let mut needed = covered;
+    if !cx.replica.only_reads() {
+        // The shared log keeps frames for the members that use it.
+        let on_shared_log = if shared_log.is_some() { members::on_shared_log(cx.store) } else { Vec::new() };
+        let on_links: Vec<NodeName> =
+            others.iter().copied().filter(|name| !on_shared_log.contains(name)).collect();
+        needed = needed.min(peers.needed(&on_links, cx.store));
     }
+    let needed = shared_log.map_or(needed, |shared_log| shared_log.needed(cx).min(needed));
+    cx.out.push(Effect::DropWalBefore(needed));
+}
 
-    /// Returns the names of the other members.
-    pub(crate) fn others(&mut self) -> Vec<NodeName> {
-        let (members, me) = (self.members(), self.name());
-        members.into_keys().map(|name| NodeName::new(&name)).filter(|name| *name != me).collect()
+/// Drops the store's metadata that no member can need any more, and frees removed content that the world has not taken.
+pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut Cx<'_>) {
+    peers.fold_incarnations(others, cx.store);
+    // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site without a disk may have
+    // nobody to ask, and a snapshot does not tell what the flush must leave.
+    let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
+    cx.store.allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
+    if others.iter().all(|name| peers.get(*name).is_some()) {
+        // A site can have flushed before it was forgotten, and return.
+        let has_change = |author, number| peers.versions().all(|version| version.of(author) >= number);
+        cx.store.forget_recent(has_change, peers.versions().next().is_none());
     }
-
-    /// Writes the newest format that every site can read. Until then, each site can return to the previous release. A
-    /// member that is not linked could run that one by now.
-    fn choose_format(&mut self, others: &[NodeName]) {
-        let newest = self.settings.format;
-        let reads = |name: &NodeName| {
-            self.peers.get(name).filter(|peer| peer.is_linked()).map_or(OLDEST, Peer::reads)
-        };
-        // A site that is joining is linked, but no member yet.
-        let joining = self.peers.iter().filter(|(name, peer)| peer.is_linked() && !others.contains(name));
-        let all = others.iter().chain(joining.map(|(name, _)| name));
-        let common = all.clone().map(reads).fold(newest, u8::min);
-        self.outdated = all.filter(|name| reads(name) < newest).copied().collect();
-        if !self.is_loading() {
-            self.store.write_format(common);
-        }
+    drop(cx.store.take_lazy_free());
+    peers.collect_read_keys(cx.store);
+    cx.store.settle(&others.iter().copied().chain(peers.linked_names()).collect::<Vec<_>>());
+    if cx.store.has_ids() && !cx.replica.clock.is_unverified() {
+        cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));
     }
+}
 
-    /// Releases the WAL that no site needs and that a snapshot covers. The shared log keeps frames for the sites that use it.
-    fn drop_wal(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
-        let on_shared_log = self.members_on_shared_log();
-        let is_known = |name: &NodeName| self.peers.contains_key(name) || on_shared_log.contains(name);
-        let mut needed = if others.iter().all(is_known) { u64::MAX } else { 0 };
-        for (name, peer) in &mut self.peers {
-            // A site that is joining is linked, but no member yet.
-            if peer.is_linked() || others.contains(name) && !on_shared_log.contains(name) {
-                needed = needed.min(peer.needed(&self.store));
-            }
-        }
-        if let Some(shared_log) = &mut self.shared_log {
-            needed = needed.min(shared_log.needed(now.steady));
-        }
-        out.push(Effect::DropWalBefore(needed.min(self.snapshots.newest())));
-    }
-
-    /// Lets the store fold the steps of this site's earlier incarnations, once all members have them. A site without others could
-    /// be a snapshot of another such site, and both would fold the same steps.
-    fn fold(&mut self, others: &[NodeName]) {
-        let was_level = |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.was_level);
-        if !others.is_empty()
-            && others.iter().all(was_level)
-            && let Some(at_start) = self.at_start.take()
-        {
-            self.store.fold_earlier_incarnations(&at_start);
-        }
-    }
-
-    /// Lets `FLUSHALL` be one change if every member is linked and this site lacks nothing that they may have forgotten.
-    /// Forgets what no flush can need any more, and frees removed content that the world has not taken.
-    fn prepare_flushes(&mut self, others: &[NodeName]) {
-        let is_level =
-            |name: &NodeName| self.peers.get(name).is_some_and(|peer| peer.is_linked() && peer.was_level);
-        // A site without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
-        self.store.allow_flush(self.shared_log.is_none() && others.iter().all(is_level));
-        if others.iter().all(|name| self.peers.contains_key(name)) {
-            // A site can have flushed before it was forgotten, and return.
-            let versions = self.peers.values().map(|peer| &peer.version).chain(self.forgotten.values());
-            let versions: Vec<&VersionVector> = versions.collect();
-            let has_change =
-                |incarnation, number| versions.iter().all(|version| version.of(incarnation) >= number);
-            self.store.forget_recent(has_change, versions.is_empty());
-        }
-        drop(self.store.take_lazy_free());
-    }
-
-    /// Makes the next message about keys that were read here. Links take it when they have room.
-    fn prepare_read(&mut self) {
-        let keys = self.store.take_read();
-        if !keys.is_empty() {
-            let keys = keys.iter().map(|(key, count)| (Bytes::new(key), *count)).collect();
-            self.read = (self.read.0 + 1, Message::ReadKeys(keys).encode());
-        }
-    }
-
-    /// Removes some expired values that no member can prolong any more. Returns true if there may be more. Each tick does
-    /// this once; a server can do it again between its clients.
-    pub fn expire(&mut self, now: Now) -> bool {
-        if self.only_reads() {
-            return false;
-        }
-        let others = self.others();
-        let hidden = others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.time)).min();
-        let known_by_all = self.known_by_all(&others);
-        let mut max = self.store.expire(0, hidden.unwrap_or(now.wall), &known_by_all, MAX_EXPIRED);
-        if let Some((since, until)) = self.absence() {
-            let is_linked = |name: &NodeName| self.peers.get(name).is_some_and(Peer::is_linked);
-            let present: Vec<NodeName> = others.into_iter().filter(is_linked).collect();
-            let known_by_all = self.known_by_all(&present);
-            max = max.max(self.store.expire(since, until, &known_by_all, MAX_EXPIRED));
-        }
-        max == MAX_EXPIRED
-    }
-
-    /// Returns the changes that this site and all others have.
-    fn known_by_all(&self, others: &[NodeName]) -> VersionVector {
-        let mut common = VersionVector::default();
-        for (incarnation, number) in self.store.version().iter() {
-            let known =
-                others.iter().map(|name| self.peers.get(name).map_or(0, |peer| peer.version.of(incarnation)));
-            if let Some(least) = NonZeroU64::new(known.min().unwrap_or(number).min(number)) {
-                common.join(&VersionVector::up_to(Dot::new(incarnation, least)));
-            }
-        }
-        common
-    }
-
-    /// Asks for links to members that are away, and to the sites to join.
-    fn dial(&mut self, now: Now, out: &mut Vec<Effect>) {
-        if now.steady < self.next_dial {
-            return;
-        }
-        self.next_dial = now.steady + self.rng.u64(DIAL_EVERY);
-        let (members, me) = (self.members(), self.name());
-        let is_linked = |name: &str| {
-            let name = NodeName::new(name);
-            name == me || self.peers.get(&name).is_some_and(Peer::is_linked)
-        };
-        let away = members.iter().filter(|(name, _)| !is_linked(name)).map(|(_, address)| address);
-        let is_known = |peer: &&String| !members.values().any(|address| address == *peer);
-        let asked = self.settings.peers.iter().filter(is_known);
-        out.extend(away.chain(asked).cloned().map(Effect::Dial));
+/// Drops the metadata that a read-only site does not need. Its expired keys are hidden, and disappear when a member removes them.
+pub(crate) fn collect_read_only(members: &[NodeName], cx: &mut Cx<'_>) {
+    drop(cx.store.take_read());
+    drop(cx.store.take_lazy_free());
+    cx.store.settle(members);
+    if cx.store.has_ids() {
+        cx.store.forget_ids(members, &VersionVector::default());
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quipu_store::{FORMAT, keys_of};
+
     use super::*;
-    use crate::snapshot::tests::site;
-    use crate::{Input, MemoryWal};
-    use quipu_crdt::wire;
-    use quipu_store::{FORMAT, RESERVED, Replies, keys_of};
+    use crate::testing::Host;
+    use crate::{Input, Message};
 
     #[test]
     fn an_expired_key_stays_until_all_members_know_its_expiry_and_have_passed_it() {
-        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
-        let hello = site("tokyo").hello(0, Vec::new());
-        assert_eq!(paris.link(&hello), Ok(true));
-        paris.store.set_time(1000);
-        for args in [&[b"HSET", RESERVED, b"tokyo", b"there"][..], &[b"SET", b"k", b"v", b"PX", b"100"]] {
-            paris.store.execute(args, &mut Replies::default());
-        }
-        paris.commit(&mut wal, Now::default());
+        let mut paris = Host::new("paris");
+        let tokyo = paris.link_to("tokyo", 1);
+        paris.add_member("tokyo");
+        paris.at(1000).call("SET k v PX 100");
         let mut expired_after = |version: &VersionVector, wall, time| {
-            let now = Now { wall, steady: wall };
-            let version = wire::encode(version);
-            let version = Bytes::new(&version);
-            let heartbeat =
-                Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: wall, arrived: 0 }
-                    .encode();
-            for input in [Input::Received(NodeName::new("tokyo"), &heartbeat), Input::Tick] {
-                paris.step(input, &mut wal, now, &mut out);
-            }
+            paris.at(wall).hear(tokyo, version, time);
+            paris.step(Input::Tick);
             (paris.store.expired(0, wall).len(), paris.store.version())
         };
         // Tokyo's clock has passed the expiry, but a client there could still prolong it.
@@ -232,76 +94,45 @@ mod tests {
         assert_eq!(expired_after(&version, 6000, 6000).0, 0);
     }
 
-    /// Returns true if paris keeps a key that was written at 20 s and has expired, while oslo is away. `since` is the time since
-    /// which tokyo has no link to oslo either, in seconds.
-    fn keeps_for_oslo(since: Option<u64>) -> bool {
-        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
-        let hello = site("tokyo").hello(0, Vec::new());
-        assert_eq!(paris.link(&hello), Ok(true));
-        paris.store.write_format(FORMAT);
-        let mut run = |paris: &mut Site, seconds: u64, args: &[&[u8]], input: Input<'_>| {
-            let now = Now { wall: 1000 * seconds, steady: 1000 * seconds };
-            paris.store.set_time(now.wall);
-            paris.store.execute(args, &mut Replies::default());
-            paris.step(input, &mut wal, now, &mut out);
-        };
-        let members: [&[u8]; 6] = [b"HSET", RESERVED, b"tokyo", b"there", b"oslo", b"away"];
-        run(&mut paris, 1, &members, Input::Tick);
-        run(&mut paris, 20, &[b"SET", b"k", b"v", b"EX", b"5"], Input::Tick);
-        let (time, version) = (60_000, wire::encode(&paris.store.version()));
-        let members = since.map(|since| ("oslo", 1000 * since)).into_iter().collect();
-        let away = Message::Absent { time, members }.encode();
-        let version = Bytes::new(&version);
-        let heartbeat =
-            Message::Heartbeat { incarnation: hello.incarnation, version, time, sent: time, arrived: 0 }
-                .encode();
-        for message in [&away, &heartbeat] {
-            run(&mut paris, 60, &[b"PING"], Input::Received("tokyo".into(), message));
-        }
-        run(&mut paris, 60, &[b"PING"], Input::Tick);
-        paris.store.expiring() > 0
-    }
-
     #[test]
     fn an_expired_key_stays_for_an_absent_member_only_if_that_can_know_it() {
-        assert!(!keeps_for_oslo(Some(2)));
-        // Tokyo had a link to oslo, and may still have one.
-        assert!(keeps_for_oslo(Some(19)));
-        assert!(keeps_for_oslo(None));
+        // The key is written at 20 s. Tokyo has had no link to oslo since this time, or may still have one.
+        for (since, is_kept) in [(Some(2000), false), (Some(19_000), true), (None, true)] {
+            let mut paris = Host::new("paris");
+            let tokyo = paris.link_to("tokyo", 1);
+            paris.add_member("tokyo");
+            paris.add_member("oslo");
+            paris.store.write_format(FORMAT);
+            paris.at(1000).step(Input::Tick);
+            paris.at(20_000).call("SET k v EX 5");
+            paris.step(Input::Tick);
+            let members = since.map(|since| ("oslo", since)).into_iter().collect();
+            paris.at(60_000).receive("tokyo", &[Message::Absent { time: 60_000, members }.encode()]);
+            paris.hear(tokyo, &paris.store.version(), 60_000);
+            paris.step(Input::Tick);
+            assert_eq!(paris.store.expiring() > 0, is_kept, "{since:?}");
+        }
     }
 
     /// Otherwise the others may no longer remember what the site lacks, and could not apply the change.
     #[test]
-    fn a_flush_is_one_change_once_the_site_is_level_with_all_members() {
-        let (mut paris, mut wal, mut out) = (site("paris"), MemoryWal::default(), Vec::new());
-        paris.store.execute(&[b"HSET", RESERVED, b"tokyo", b"there"], &mut Replies::default());
-        let mut is_one_change = |paris: &mut Site| {
-            paris.step(Input::Tick, &mut wal, Now::default(), &mut out);
-            paris.store.execute(&[b"SET", b"k", b"v"], &mut Replies::default());
-            paris.commit(&mut wal, Now::default());
-            paris.store.execute(&[b"FLUSHALL"], &mut Replies::default());
-            let frame = paris.store.take_frames().next().unwrap();
-            keys_of(&frame.bytes).1
+    fn a_flush_is_one_change_once_the_site_is_in_sync_with_all_members() {
+        let mut paris = Host::new("paris");
+        paris.add_member("tokyo");
+        let is_one_change = |paris: &mut Host| {
+            paris.step(Input::Tick);
+            paris.call("SET k v");
+            paris.cx().commit();
+            paris.call("FLUSHALL");
+            keys_of(&paris.store.take_frames().next().unwrap().bytes).1
         };
         paris.store.write_format(FORMAT);
         assert!(!is_one_change(&mut paris));
-        let hello = site("tokyo").hello(0, Vec::new());
-        assert_eq!(paris.link(&hello), Ok(true));
+        let tokyo = paris.link_to("tokyo", 1);
         assert!(!is_one_change(&mut paris));
-        let version = wire::encode(&paris.store.version());
-        let version = Bytes::new(&version);
-        let heartbeat =
-            Message::Heartbeat { incarnation: hello.incarnation, version, time: 0, sent: 0, arrived: 0 }
-                .encode();
-        let input = Input::Received(NodeName::new("tokyo"), &heartbeat);
-        paris.step(input, &mut MemoryWal::default(), Now::default(), &mut Vec::new());
+        paris.hear(tokyo, &paris.store.version(), 0);
         assert!(is_one_change(&mut paris));
-        paris.step(
-            Input::Unlinked("tokyo".into()),
-            &mut MemoryWal::default(),
-            Now::default(),
-            &mut Vec::new(),
-        );
+        paris.step(Input::Unlinked("tokyo".into()));
         assert!(!is_one_change(&mut paris));
     }
 }

@@ -1,12 +1,13 @@
 //! Values that a site lacks because it could not apply a patch. Another site writes them out.
 
+use std::collections::BTreeMap;
+
 use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
-use crate::Site;
-use crate::protocol::message::Message;
-use crate::replication::peer::Peer;
-use crate::site::{Effect, Now};
+use crate::protocol::Message;
+use crate::replica::{Cx, members};
+use crate::replication::Peers;
 
 /// Time after which a site asks again, in milliseconds.
 const AGAIN: u64 = 1000;
@@ -21,120 +22,110 @@ const LOST: u64 = 30_000;
 /// Maximum number of keys that a site asks for at a time. The answers can be long.
 const MAX_KEYS: usize = 100;
 
+/// The requests for missing values, by key.
+#[derive(Default)]
+pub(crate) struct MissingValues(BTreeMap<Vec<u8>, Asked>);
+
 /// The requests for the values of one key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked {
+struct Asked {
     since: u64,
     next: u64,
     /// The time since which all members could have answered.
     complete: u64,
 }
 
-impl Site {
+impl MissingValues {
     /// Asks linked sites for missing values.
-    pub(crate) fn ask_for_values(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let missing = self.store.missing();
-        if missing.is_empty() && self.asked.is_empty() {
+    pub(crate) fn request(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if cx.replica.is_loading() {
             return;
         }
+        let now = cx.now.steady;
+        let missing = cx.store.missing();
         // Two sites that go on patching the same key could otherwise exchange its value all the time.
         let is_missing = |key: &Vec<u8>| missing.binary_search_by(|(missing, _)| missing.cmp(key)).is_ok();
-        self.asked.retain(|key, asked| {
+        self.0.retain(|key, asked| {
             if !is_missing(key) {
-                (asked.since, asked.complete) = (now.steady, now.steady);
+                *asked = Asked { since: now, complete: now, ..*asked };
             }
-            asked.next > now.steady || is_missing(key)
+            asked.next > now || is_missing(key)
         });
-        let members = if missing.is_empty() { None } else { self.linked_members() };
-        let mut asks = 0;
+        let members = if missing.is_empty() { None } else { linked_members(peers, cx) };
+        let mut count = 0;
         for (key, author) in missing {
-            let new = Asked { since: now.steady, next: 0, complete: now.steady };
-            let asked = self.asked.entry(key.clone()).or_insert(new);
+            let asked = self.0.entry(key.clone()).or_insert(Asked { since: now, next: 0, complete: now });
             match &members {
-                None => asked.complete = now.steady,
-                Some(members) if now.steady - asked.complete >= LOST => {
+                None => asked.complete = now,
+                Some(members) if now - asked.complete >= LOST => {
                     // One site settles the value for all: the author's, or the first if that was forgotten.
                     let judge = if members.contains(&author) { Some(&author) } else { members.first() };
-                    if judge == Some(&self.store.id().node) {
-                        self.store.give_up(&key);
+                    if judge == Some(&cx.name()) {
+                        cx.store.give_up(&key);
                     }
                 }
                 Some(_) => {}
             }
-            if asks == MAX_KEYS || asked.next > now.steady {
+            if count == MAX_KEYS || asked.next > now {
                 continue;
             }
-            asks += 1;
-            asked.next = now.steady + AGAIN;
-            let is_linked = |name: &NodeName| self.peers.get(name).is_some_and(Peer::is_linked);
-            let is_late = now.steady - asked.since >= AUTHOR_ONLY;
-            let all = self.peers.keys().copied().filter(is_linked);
-            let asked = all.filter(|name| *name == author || is_late || !is_linked(&author));
-            let message = Message::MissingValue(Bytes::new(&key)).encode();
+            count += 1;
+            asked.next = now + AGAIN;
+            let is_late = now - asked.since >= AUTHOR_ONLY;
+            let linked =
+                peers.linked_names().filter(|name| *name == author || is_late || !peers.is_linked(author));
             // Usually the author of the other change lacks the value as well, and asks first.
-            let unlinked = (self.only_reads() && is_late).then_some(author);
-            out.extend(asked.chain(unlinked).map(|name| Effect::Send(name, message.clone())));
+            let unlinked = (cx.replica.only_reads() && is_late).then_some(author);
+            linked.chain(unlinked).for_each(|name| cx.send(name, &Message::MissingValue(Bytes::new(&key))));
         }
     }
+}
 
-    /// Returns the names of all members, if each of them is linked.
-    fn linked_members(&mut self) -> Option<Vec<NodeName>> {
-        let members: Vec<NodeName> = self.members().keys().map(|name| NodeName::new(name)).collect();
-        let is_there =
-            |name: &NodeName| *name == self.name() || self.peers.get(name).is_some_and(Peer::is_linked);
-        members.iter().all(is_there).then_some(members)
-    }
+/// Returns the names of all members, if each of them is linked.
+fn linked_members(peers: &Peers, cx: &mut Cx<'_>) -> Option<Vec<NodeName>> {
+    let members: Vec<NodeName> =
+        members::addresses(cx.store).keys().map(|name| NodeName::new(name)).collect();
+    members.iter().all(|name| *name == cx.name() || peers.is_linked(*name)).then_some(members)
 }
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::ReplicaId;
-    use quipu_store::{FORMAT, Receipt, Replies, Store};
+    use quipu_store::{FORMAT, Reply};
 
     use super::*;
-    use crate::shared_log::SharedLog;
-    use crate::snapshot::tests::site;
-    use crate::{Input, MemoryWal};
+    use crate::testing::{Host, store, write};
+    use crate::{Effect, Input, ON_SHARED_LOG, Settings};
 
     /// Creates a site that lacks a value which a process of paris has made.
-    fn lacking(name: &str) -> Site {
-        let mut killed = Store::new(ReplicaId::new(NodeName::new("paris"), 9), 7);
+    fn lacking(name: &str, address: &str) -> Host {
+        let mut killed = store("paris", 9);
         killed.write_format(FORMAT);
-        killed.execute(&[b"SET", b"k", &[b'x'; 2000]], &mut Replies::default());
-        let written = killed.take_frames().next().unwrap().bytes;
+        let written = write(&mut killed, &format!("SET k {}", "x".repeat(2000)));
         killed.set_time(1);
-        killed.execute(&[b"APPEND", b"k", b"lost"], &mut Replies::default());
-        let patch = killed.take_frames().next().unwrap().bytes;
         // The site starts again without the patch, replaces the value, and gets the patch from another site.
-        let mut site = site(name);
-        assert_eq!(site.store.receive(&written), Ok(Receipt::Applied));
-        site.store.execute(&[b"SET", b"k", b"new"], &mut Replies::default());
-        assert_eq!(site.store.receive(&patch), Ok(Receipt::Applied));
-        site
+        let mut host = Host::open(store(name, 1), Settings::new(address), 7);
+        host.learn(written);
+        host.call("SET k new");
+        host.learn(write(&mut killed, "APPEND k lost"));
+        host
     }
 
     #[test]
     fn a_site_that_only_reads_asks_the_author_if_no_member_has_done_so() {
-        let mut reader = lacking("tokyo");
-        reader.shared_log = Some(SharedLog::new(true));
-        let mut asks = |steady| {
-            let mut out = Vec::new();
-            reader.step(Input::Tick, &mut MemoryWal::default(), Now { wall: 0, steady }, &mut out);
-            out.contains(&Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode()))
-        };
-        assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(&mut asks), [false, false, true]);
+        let mut reader = lacking("tokyo", ON_SHARED_LOG);
+        let request = Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode());
+        let asks = |time| reader.at(time).step(Input::Tick).contains(&request);
+        assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(asks), [false, false, true]);
     }
 
     #[test]
     fn a_value_that_no_member_has_does_not_stay_missing() {
-        let (mut paris, mut wal) = (lacking("paris"), MemoryWal::default());
-        let mut misses = |steady| {
-            paris.step(Input::Tick, &mut wal, Now { wall: 0, steady }, &mut Vec::new());
+        let mut paris = lacking("paris", "paris");
+        let misses = |time| {
+            paris.at(time).step(Input::Tick);
             !paris.store.missing().is_empty()
         };
-        assert_eq!([0, LOST - 1, LOST].map(&mut misses), [true, true, false]);
-        let mut replies = Replies::default();
-        paris.store.execute(&[b"GET", b"k"], &mut replies);
-        assert_eq!(replies.take(), [quipu_store::Reply::Bulk(b"new".to_vec())]);
+        assert_eq!([0, LOST - 1, LOST].map(misses), [true, true, false]);
+        assert_eq!(paris.call("GET k"), Reply::Bulk(b"new".to_vec()));
     }
 }

@@ -1,8 +1,17 @@
-//! The engine that keeps the shared log, as the machine sees it.
+//! The engine that keeps the shared log, as the state machine sees it.
 
 use quipu_crdt::NodeName;
 
-use crate::site::SnapshotStep;
+/// A step of saving a snapshot, in the data directory or beside the shared log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SnapshotStep {
+    /// Begin a snapshot. An unfinished one is given up.
+    Begin,
+    /// Append a record.
+    Part(Vec<u8>),
+    /// Complete the snapshot. It covers the WAL or the shared log before this position.
+    End(u64),
+}
 
 /// A request to the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +32,7 @@ pub enum EngineRequest {
     Trim(u64),
 }
 
-/// An answer of the engine.
+/// A reply of the engine.
 #[derive(Clone, Copy, Debug)]
 pub enum EngineReply<'a> {
     /// The session has begun.

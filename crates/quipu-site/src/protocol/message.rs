@@ -5,20 +5,26 @@ use quipu_store::FrameError;
 use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::clock::Reading;
-use crate::home::executor::Task;
+use super::task::Task;
+use super::time::Reading;
+
+/// The first format whose releases know the messages from [`Message::MissingValue`] to [`Message::ReadKeys`].
+pub(crate) const EXTENDED_MESSAGES: u8 = 5;
+
+/// The name under which a message goes to all read-only sites.
+pub const READERS: &str = "";
 
 /// A message on a link. New kinds are added at the end, because the position is their number.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// A site's version and clocks. Each heartbeat follows a commit. It has the changes of others only once they are written.
+    /// A site's version and clocks, sent after a commit. The version has the changes of others only once they are written.
     Heartbeat {
         /// The incarnation that the site writes as.
         incarnation: ReplicaId,
         /// The encoded version.
         #[serde(borrow)]
         version: &'a Bytes,
-        /// The wall clock, up to which the site has hidden keys with an expiry.
+        /// The wall clock, up to which the site has hidden expired keys.
         time: u64,
         /// The steady clock.
         sent: u64,
@@ -27,9 +33,9 @@ pub enum Message<'a> {
     },
     /// A frame of the WAL.
     Frame(&'a Bytes),
-    /// The beginning of a snapshot of the content.
+    /// The beginning of a snapshot.
     SnapshotHead(&'a Bytes),
-    /// The next part of the snapshot.
+    /// The next chunk of the snapshot.
     SnapshotChunk(&'a Bytes),
     /// The snapshot is complete. Its content is valid once the store has this encoded version.
     SnapshotEnd(&'a Bytes),
@@ -54,7 +60,7 @@ pub enum Message<'a> {
         #[serde(borrow)]
         members: Vec<(&'a str, u64)>,
     },
-    /// The other site cannot apply a frame that this one has, and needs all content. Since format 5.
+    /// The other site cannot apply a frame that this one has, and needs a snapshot. Since format 5.
     Stuck,
     /// Commands that the other site, a home, runs for the clients of this one. Since format 5.
     Requests {
@@ -71,24 +77,24 @@ pub enum Message<'a> {
     /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins with all of them. Each
     /// has true for a pattern, the name and the number. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
-    /// The other site has buyers for a stock and lacks chunks. Since format 5.
+    /// The other site has buyers for a stock and lacks units. Since format 5.
     EscrowRequest {
         /// The stored name.
         stock: &'a Bytes,
-        /// The number of the question.
+        /// The number of the request.
         number: u64,
-        /// The number of chunks that the buyers lack.
+        /// The number of units that the buyers lack.
         needed: i64,
-        /// The number of chunks that the other site wants beyond that, because it sells much.
+        /// The number of units that the other site wants beyond that, because it sells much.
         more: i64,
     },
-    /// The answer: the other site has given what it could. Since format 5.
+    /// The other site has transferred the units that it can spare. Since format 5.
     EscrowGrant {
         /// The stored name.
         stock: &'a Bytes,
-        /// The number of the question.
+        /// The number of the request.
         number: u64,
-        /// The encoded version of the other site, with its gifts and those that it has received.
+        /// The encoded version of the other site, with the transfers that it has made and received.
         version: &'a Bytes,
     },
     /// Keys that clients of the other site have read lately, each with a count. A site whose memory is full does not remove them

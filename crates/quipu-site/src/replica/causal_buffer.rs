@@ -1,4 +1,4 @@
-//! Frames that arrived before something that their authors had seen.
+//! Causal delivery: a frame is applied only after everything that its author had seen.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +43,8 @@ impl CausalBuffer {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Applies the waiting frames after the store has learned changes in another way. Returns the same as [`CausalBuffer::receive`].
-    pub(crate) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
+    /// Applies the waiting frames after the store has learned changes in another way. Returns the frames for the WAL.
+    pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
         for frames in self.early.values_mut() {
@@ -59,9 +59,9 @@ impl CausalBuffer {
         self.early.get(&self.stuck?)?.values().next()
     }
 
-    /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the same as
-    /// [`CausalBuffer::receive`], and nothing if frames are missing.
-    pub(crate) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
+    /// Applies the frame that is stuck, with all known frames that its author had not seen. Returns the frames
+    /// for the WAL, or none if some are missing.
+    pub(super) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
         let frames = self.stuck.and_then(|incarnation| self.early.get_mut(&incarnation));
         if let Some(mut stuck) = frames.and_then(BTreeMap::first_entry)
@@ -74,7 +74,7 @@ impl CausalBuffer {
         learned
     }
 
-    /// Does the same with a frame that the WAL already has. The store's own changes remain in the store.
+    /// Receives a frame that the WAL already has. The store's own changes remain in the store.
     ///
     /// # Errors
     /// [`FrameError`] if the bytes are not a frame.
@@ -137,29 +137,24 @@ fn apply(
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::NodeName;
-    use quipu_store::Replies;
-
     use super::*;
+    use crate::testing::{store, write};
 
     /// This takes a second, and would take many minutes if all waiting frames were tried after each arrival.
     #[test]
     fn thousands_of_frames_can_wait_for_others() {
-        let id = |name| ReplicaId::new(NodeName::new(name), 1);
-        let mut sites = [Store::new(id("paris"), 1), Store::new(id("tokyo"), 2)];
+        let mut sites = [store("paris", 1), store("tokyo", 1)];
         let mut sent = [Vec::new(), Vec::new()];
-        for number in 0..20_000 {
-            let (me, other) = (number % 2, 1 - number % 2);
-            sites[me].execute(&[b"INCR", b"k"], &mut Replies::default());
-            let frame = sites[me].take_frames().next().unwrap();
-            assert_eq!(sites[other].receive(&frame.bytes), Ok(Receipt::Applied));
-            sent[me].push(frame.bytes);
+        for at in [0, 1].repeat(10_000) {
+            let frame = write(&mut sites[at], "INCR k").remove(0);
+            assert_eq!(sites[1 - at].receive(&frame.bytes), Ok(Receipt::Applied));
+            sent[at].push(frame.bytes);
         }
-        let (mut store, mut waiting) = (Store::new(id("oslo"), 3), CausalBuffer::default());
-        let [first, second] = sent;
-        let learned = |bytes| waiting.receive(&mut store, bytes).unwrap().len();
+        let mut oslo = store("oslo", 1);
+        let mut buffer = CausalBuffer::default();
+        let learned = |bytes| buffer.receive(&mut oslo, bytes).unwrap().len();
         // The second site's frames all wait for frames of the first one.
-        assert_eq!(second.into_iter().chain(first).map(learned).sum::<usize>(), 20_000);
-        assert!(waiting.is_empty());
+        assert_eq!(sent.into_iter().rev().flatten().map(learned).sum::<usize>(), 20_000);
+        assert!(buffer.is_empty());
     }
 }

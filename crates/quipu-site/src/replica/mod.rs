@@ -1,3 +1,293 @@
-pub(crate) mod causal_buffer;
-pub(crate) mod confirmed;
+//! The local replica: the way of changes into the store and the WAL, and whether clients may use the content.
+//!
+//! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
+//! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that must be durable before they are sent.
+//!
+//! Imports: `clock`, `protocol`, `settings`, `wal`.
+
+mod causal_buffer;
+mod confirmed;
+mod holdback;
 pub(crate) mod members;
+
+use std::borrow::Cow;
+use std::num::NonZeroU64;
+
+use quipu_crdt::{Dot, NodeName, ReplicaId, VersionVector};
+use quipu_store::{Frame, FrameError, Store};
+
+use crate::clock::Clock;
+use crate::protocol::{Effect, Message, Now};
+use crate::settings::{ON_SHARED_LOG, Settings};
+use crate::wal::{self, Wal};
+pub use causal_buffer::CausalBuffer;
+use confirmed::Confirmed;
+use holdback::Holdback;
+
+/// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
+const STUCK_INTERVAL: u64 = 2000;
+
+/// The reason for which a command is refused at this site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The site does not have the content of its cluster yet.
+    Loading,
+    /// More memory is used than allowed.
+    Full,
+}
+
+/// The state beside the store that all higher layers need.
+pub(crate) struct Replica {
+    pub(crate) settings: Settings,
+    pub(crate) rng: fastrand::Rng,
+    pub(crate) clock: Clock,
+    pub(crate) confirmed: Confirmed,
+    pub(crate) holdback: Holdback,
+    buffer: CausalBuffer,
+    uses_shared_log: bool,
+    only_reads: bool,
+    refusal: Option<Refusal>,
+    /// The version that the content must reach after a snapshot has replaced it.
+    target: Option<VersionVector>,
+    /// The time from which the site may ask for a snapshot because of a stuck frame, or 0 before the first tick.
+    next_request: u64,
+}
+
+impl Replica {
+    /// Creates the state for a store that was read from disk. A store without a cluster founds one, or waits for its content.
+    pub(crate) fn new(store: &mut Store, buffer: CausalBuffer, settings: Settings, seed: u64) -> Self {
+        let mut replica = Self {
+            rng: fastrand::Rng::with_seed(seed),
+            clock: Clock::default(),
+            confirmed: Confirmed::new(store.version()),
+            holdback: Holdback::default(),
+            buffer,
+            uses_shared_log: settings.address.starts_with(ON_SHARED_LOG),
+            only_reads: settings.address == ON_SHARED_LOG,
+            refusal: None,
+            target: None,
+            next_request: 0,
+            settings,
+        };
+        // The first tick knows more.
+        store.allow_flush(false);
+        if members::cluster(store) == 0 {
+            match replica.settings.cluster {
+                Some(number) => members::found(store, number.get(), replica.settings.format),
+                None => replica.refusal = Some(Refusal::Loading),
+            }
+        }
+        replica.register(store);
+        replica
+    }
+
+    /// Appends the store's changes since the last commit to the WAL.
+    pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
+        for frame in store.take_frames() {
+            wal.append(frame, now.steady);
+        }
+        if store.take_traded() {
+            self.holdback.note_escrow(wal.end());
+        }
+    }
+
+    /// Lets clients use the content.
+    pub(crate) fn open(&mut self, store: &mut Store) {
+        self.target = None;
+        self.refusal = None;
+        self.register(store);
+    }
+
+    pub(crate) fn set_full(&mut self, is_full: bool) {
+        if !self.is_loading() {
+            self.refusal = is_full.then_some(Refusal::Full);
+        }
+    }
+
+    /// Returns true if the site should ask a peer with this version for a snapshot now, because a frame is stuck.
+    pub(crate) fn requests_snapshot(&mut self, theirs: &VersionVector, now: Now) -> bool {
+        let is_helpful = self.buffer.stuck().is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
+        let is_due = is_helpful && now.steady >= self.next_request;
+        if is_due {
+            self.next_request = now.steady + STUCK_INTERVAL;
+        }
+        is_due
+    }
+
+    /// Writes this site's address into the list of members, unless it is already there or the site may not write yet. Others may
+    /// have forgotten the site while it was away.
+    pub(crate) fn register(&self, store: &mut Store) {
+        let may_write = !(self.is_loading() || self.only_reads || self.clock.is_unverified());
+        if may_write && !members::has_address(store, &self.settings.address) {
+            members::set_address(store, &self.settings.address);
+        }
+    }
+
+    /// Returns the reason for which a command is refused. `grows` is true if it can need more memory.
+    #[inline]
+    pub(crate) fn refusal(&self, grows: bool) -> Option<Refusal> {
+        self.refusal.filter(|refusal| *refusal == Refusal::Loading || grows)
+    }
+
+    #[inline]
+    pub(crate) fn is_loading(&self) -> bool {
+        self.refusal == Some(Refusal::Loading)
+    }
+
+    /// Returns `None` unless a snapshot has replaced the content, and then whether the frames that complete it have arrived.
+    pub(crate) fn has_reached_target(&self, store: &Store) -> Option<bool> {
+        self.target.as_ref().map(|target| store.knows(target))
+    }
+
+    pub(crate) const fn uses_shared_log(&self) -> bool {
+        self.uses_shared_log
+    }
+
+    #[inline]
+    pub(crate) const fn only_reads(&self) -> bool {
+        self.only_reads
+    }
+
+    pub(crate) const fn buffer(&self) -> &CausalBuffer {
+        &self.buffer
+    }
+}
+
+/// The context of one step: everything with which a part changes the content and causes effects.
+pub(crate) struct Cx<'a> {
+    pub(crate) store: &'a mut Store,
+    pub(crate) replica: &'a mut Replica,
+    pub(crate) wal: &'a mut dyn Wal,
+    pub(crate) now: Now,
+    pub(crate) out: &'a mut Vec<Effect>,
+}
+
+impl Cx<'_> {
+    /// Returns the name of this site.
+    pub(crate) fn name(&self) -> NodeName {
+        self.store.id().node
+    }
+
+    pub(crate) fn send(&mut self, to: NodeName, message: &Message<'_>) {
+        self.out.push(Effect::Send(to, message.encode()));
+    }
+
+    /// Shows the operator the state of a link.
+    pub(crate) fn show(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
+        self.out.push(Effect::LinkState(link, state.into()));
+    }
+
+    pub(crate) fn commit(&mut self) {
+        self.replica.commit(self.store, self.wal, self.now);
+    }
+
+    /// Receives a frame of another site. It goes to the WAL once it is applied, after this site's own changes so far.
+    pub(crate) fn learn(&mut self, frame: Vec<u8>) -> Result<(), FrameError> {
+        let was_stuck = self.replica.buffer.stuck().is_some();
+        let learned = self.replica.buffer.receive(self.store, frame)?;
+        self.append(learned);
+        if !was_stuck {
+            self.free_stuck();
+        }
+        Ok(())
+    }
+
+    /// Applies the buffered frames that a merge has unblocked.
+    pub(crate) fn retry_buffered(&mut self) {
+        let learned = self.replica.buffer.retry(self.store);
+        self.append(learned);
+    }
+
+    /// Applies a flush that has been stuck since the start, if this is the first tick.
+    pub(crate) fn free_stuck_at_start(&mut self) {
+        if self.replica.next_request == 0 {
+            self.free_stuck();
+            self.replica.next_request = self.now.steady;
+        }
+    }
+
+    /// Returns a new incarnation of this site and a seed, for the store that a snapshot fills.
+    pub(crate) fn new_incarnation(&mut self) -> (ReplicaId, u64) {
+        (ReplicaId::new(self.name(), self.replica.rng.u64(..)), self.replica.rng.u64(..))
+    }
+
+    /// Applies the whole WAL to another store. Returns the frames that are too early for it.
+    pub(crate) fn replay_wal(&mut self, store: &mut Store) -> CausalBuffer {
+        self.commit();
+        let mut buffer = CausalBuffer::default();
+        // The WAL holds only valid frames.
+        wal::scan(self.wal, 0, |frame| _ = buffer.replay(store, frame.bytes.clone()));
+        buffer
+    }
+
+    /// Replaces the store. Clients are refused until its content has reached the version `target`.
+    pub(crate) fn replace_store(&mut self, mut store: Store, buffer: CausalBuffer, target: VersionVector) {
+        store.take_place_of(self.store);
+        *self.store = store;
+        self.replica.buffer = buffer;
+        self.replica.target = Some(target);
+        self.replica.refusal = Some(Refusal::Loading);
+    }
+
+    /// Applies flushes for which the store has to apply frames again that it no longer remembers. The WAL has them, because
+    /// the author of a flush lacked them.
+    fn free_stuck(&mut self) {
+        if self.replica.buffer.stuck().is_some() {
+            self.commit();
+        }
+        // One of the buffered frames behind a flush can be another one.
+        while let Some(flush) = self.replica.buffer.stuck() {
+            let is_unseen = self.store.is_unseen(&flush.bytes);
+            let mut unseen = Vec::new();
+            wal::scan(self.wal, 0, |frame| unseen.extend(is_unseen(frame).then(|| frame.clone())));
+            drop(is_unseen);
+            let learned = self.replica.buffer.free(self.store, unseen);
+            if learned.is_empty() {
+                return;
+            }
+            self.append(learned);
+        }
+    }
+
+    fn append(&mut self, frames: Vec<Frame>) {
+        for frame in frames {
+            self.wal.append(frame, self.now.steady);
+        }
+    }
+}
+
+/// Returns the version with the changes of one incarnation up to a number.
+pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
+    NonZeroU64::new(number)
+        .map(|number| VersionVector::up_to(Dot::new(incarnation, number)))
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{Host, write};
+
+    #[test]
+    fn several_flushes_in_a_row_are_applied_with_the_wal() {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
+        paris.store.allow_flush(true);
+        // Nothing is remembered in memory.
+        tokyo.store.limit_recent(0);
+        tokyo.cx().commit();
+        let frames = ["SET k v", "FLUSHALL", "SET k v", "FLUSHALL"].map(|line| write(&mut paris.store, line));
+        tokyo.learn(frames.into_iter().flatten().rev());
+        assert!(tokyo.replica.buffer.is_empty());
+        assert!(tokyo.store.has(b"tokyo0") && !tokyo.store.has(b"paris0") && !tokyo.store.has(b"k"));
+    }
+
+    #[test]
+    fn exchanged_databases_are_not_a_member() {
+        let mut paris = Host::new("paris");
+        paris.step(crate::Input::Tick);
+        let members = paris.members();
+        paris.call("SWAPDB 0 1");
+        assert!(paris.store.select(1).is_ok() && paris.store.has(b"paris0"));
+        paris.store.select_all();
+        assert_eq!((paris.store.keys_in(1).0, paris.members()), (20, members));
+    }
+}

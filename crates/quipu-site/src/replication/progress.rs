@@ -43,7 +43,7 @@ pub(crate) struct Progress {
     own: u64,
     /// Frames of others before this position were sent, or the peer had them.
     others: u64,
-    on_the_way: usize,
+    in_flight: usize,
     /// The time of the peer's last progress.
     heard: u64,
     /// The time at which frames were last sent.
@@ -72,7 +72,13 @@ impl Progress {
     /// Records the version that the peer reports at the time `now`, in milliseconds. `incarnation` is the id that it writes
     /// as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The clock of this site
     /// measures all times, and never goes back.
-    pub(crate) fn has(&mut self, incarnation: ReplicaId, version: &VersionVector, arrived: u64, now: u64) {
+    pub(crate) fn note_version(
+        &mut self,
+        incarnation: ReplicaId,
+        version: &VersionVector,
+        arrived: u64,
+        now: u64,
+    ) {
         if self.incarnation != Some(incarnation) {
             // After a start the peer may have less than before.
             *self = Self { incarnation: Some(incarnation), ..Self::default() };
@@ -81,19 +87,23 @@ impl Progress {
         if !self.version.includes(version) {
             self.version.join(version);
             self.heard = now;
-            self.on_the_way = 0;
+            self.in_flight = 0;
             self.in_transit = self.sent;
         }
     }
 
-    /// Prepares for a new connection to the peer. What was on its way over the previous one may be lost.
-    pub(crate) const fn reconnect(&mut self) {
-        (self.own, self.others, self.on_the_way) = (self.known, self.known, 0);
+    /// Sends everything again that the peer has not confirmed, for example over a new link.
+    pub(crate) const fn rewind(&mut self) {
+        self.own = self.known;
+        self.others = self.known;
+        self.in_flight = 0;
     }
 
     /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not show that they are lost.
     pub(crate) const fn note_queued(&mut self, now: u64) {
-        (self.sent, self.in_transit, self.heard) = (now, now, now);
+        self.sent = now;
+        self.in_transit = now;
+        self.heard = now;
     }
 
     /// Returns all changes that the peer has reported.
@@ -106,12 +116,12 @@ impl Progress {
         self.known = self.known.max(position);
     }
 
-    /// The peer has every frame before this position.
+    /// Returns the position before which the peer has every frame.
     pub(crate) const fn known(&self) -> u64 {
         self.known
     }
 
-    /// Returns true if the next call of [`Progress::next`] should not wait for news.
+    /// Returns true if the next call of [`Progress::next`] should not wait for a commit.
     pub(crate) const fn is_reading(&self) -> bool {
         self.is_reading
     }
@@ -123,34 +133,35 @@ impl Progress {
     /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
     pub(crate) fn next(
         &mut self,
-        wal: &mut impl Wal,
+        wal: &mut dyn Wal,
         me: (NodeName, u64),
         now: u64,
         limit: usize,
         send: &mut impl FnMut(&Frame),
     ) -> Result<usize, Forgotten> {
         let mut steps = self.pass_known(wal)?;
-        let timeout = AGAIN_AFTER + self.on_the_way as u64 / BYTES_PER_MS;
+        let timeout = AGAIN_AFTER + self.in_flight as u64 / BYTES_PER_MS;
         if self.known == wal.end() {
             self.heard = now;
         } else if now.saturating_sub(self.heard) >= timeout && self.arrived > self.in_transit {
-            (self.own, self.others, self.on_the_way, self.heard) = (self.known, self.known, 0, now);
+            self.rewind();
+            self.heard = now;
         }
         self.own = self.own.max(self.known);
         self.others = self.others.max(self.known);
         let mut size = 0;
-        while size < limit && self.on_the_way + size < WINDOW {
+        while size < limit && self.in_flight + size < WINDOW {
             let Some(frame) = self.next_frame(wal, me, now, &mut steps)? else { break };
             size += frame.bytes.len();
             send(frame);
         }
         if size > 0 {
-            if self.on_the_way == 0 {
+            if self.in_flight == 0 {
                 self.in_transit = now;
             }
             self.sent = now;
         }
-        self.on_the_way += size;
+        self.in_flight += size;
         self.is_reading = steps == 0;
         if self.is_reading && size == 0 {
             // The peer cannot make progress before something is found. Beginning again would then never end.
@@ -163,7 +174,7 @@ impl Progress {
     ///
     /// # Errors
     /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
-    pub(crate) fn pass_known(&mut self, wal: &mut impl Wal) -> Result<usize, Forgotten> {
+    pub(crate) fn pass_known(&mut self, wal: &mut dyn Wal) -> Result<usize, Forgotten> {
         self.known = self.known.max(wal.begin());
         let mut steps = STEPS;
         while steps > 0
@@ -177,14 +188,15 @@ impl Progress {
 
     fn next_frame<'a>(
         &mut self,
-        wal: &'a mut impl Wal,
+        wal: &'a mut dyn Wal,
         (me, until): (NodeName, u64),
         now: u64,
         steps: &mut usize,
     ) -> Result<Option<&'a Frame>, Forgotten> {
         while self.others < wal.end() && *steps > 0 {
             *steps -= 1;
-            let (at, Entry { frame, since, next }) = (self.others, wal.read(self.others).ok_or(Forgotten)?);
+            let at = self.others;
+            let Entry { frame, since, next } = wal.read(at).ok_or(Forgotten)?;
             let is_wanted = frame.incarnation.node != me && !self.has_frame(frame);
             if is_wanted && now.saturating_sub(since) < PASS_ON_AFTER {
                 break;
@@ -196,7 +208,8 @@ impl Progress {
         }
         while self.own < until && *steps > 0 {
             *steps -= 1;
-            let (at, Entry { frame, next, .. }) = (self.own, wal.read(self.own).ok_or(Forgotten)?);
+            let at = self.own;
+            let Entry { frame, next, .. } = wal.read(at).ok_or(Forgotten)?;
             self.own = next;
             if frame.incarnation.node == me && !self.has_frame(frame) {
                 return Ok(wal.read(at).map(|entry| entry.frame));
@@ -206,7 +219,7 @@ impl Progress {
     }
 
     /// Returns the position after the frame at `known`, if the peer has that frame.
-    fn after_known(&mut self, wal: &mut impl Wal) -> Result<Option<u64>, Forgotten> {
+    fn after_known(&mut self, wal: &mut dyn Wal) -> Result<Option<u64>, Forgotten> {
         let position = self.known;
         if position >= wal.end() {
             return Ok(None);
@@ -227,7 +240,7 @@ impl Progress {
 
     /// True if the peer lacks a change from before the WAL's beginning. The peer cannot apply later changes until it
     /// gets that one from another site. `version` is the version of everything up to the WAL's end.
-    pub(crate) fn lacks_forgotten(&self, wal: &impl Wal, version: &VersionVector) -> bool {
+    pub(crate) fn lacks_forgotten(&self, wal: &dyn Wal, version: &VersionVector) -> bool {
         if self.incarnation.is_none() {
             return false;
         }
@@ -255,129 +268,98 @@ pub(crate) struct Forgotten;
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::{Replies, Store};
-
     use super::*;
+    use crate::replica::version_up_to;
+    use crate::testing::{TestWal, store, write};
 
-    /// A WAL in memory, which counts how often it is read.
-    struct Frames {
-        frames: Vec<Frame>,
-        reads: usize,
+    /// The WAL of paris, and the progress of tokyo in it.
+    #[derive(Default)]
+    struct Link {
+        wal: TestWal,
+        peer: Progress,
     }
 
-    impl Frames {
-        /// Returns the WAL of a store with one frame for each number.
-        fn new(me: NodeName, count: usize) -> Self {
-            let mut store = Store::new(ReplicaId::new(me, 1), 7);
-            let mut frame = || {
-                store.execute(&[b"INCR", b"k"], &mut Replies::default());
-                store.take_frames().next().unwrap()
-            };
-            Self { frames: (0..count).map(|_| frame()).collect(), reads: 0 }
-        }
-    }
-
-    impl Wal for Frames {
-        fn begin(&self) -> u64 {
-            0
+    impl Link {
+        fn with_frames(count: usize) -> Self {
+            let mut link = Self::default();
+            let mut store = store("paris", 1);
+            (0..count).for_each(|_| link.wal.append(write(&mut store, "INCR k").remove(0), 0));
+            link
         }
 
-        fn end(&self) -> u64 {
-            self.frames.len() as u64
+        /// Receives a heartbeat of a peer that has this many frames.
+        fn hear(&mut self, frames: usize, arrived: u64, now: u64) {
+            let last = self.wal.memory.frames[..frames].last();
+            let version =
+                last.map(|(frame, _)| version_up_to(frame.incarnation, frame.last)).unwrap_or_default();
+            self.peer.note_version(ReplicaId::new("tokyo".into(), 1), &version, arrived, now);
         }
 
-        fn read(&mut self, position: u64) -> Option<Entry<'_>> {
-            self.reads += 1;
-            Some(Entry {
-                frame: self.frames.get(usize::try_from(position).ok()?)?,
-                since: 0,
-                next: position + 1,
-            })
+        /// Returns the number of frames that are sent now.
+        fn send(&mut self, now: u64) -> usize {
+            let mut sent = 0;
+            let own = ("paris".into(), self.wal.end());
+            self.peer.next(&mut self.wal, own, now, usize::MAX, &mut |_| sent += 1).unwrap();
+            sent
         }
-
-        fn append(&mut self, frame: Frame, _: u64) {
-            self.frames.push(frame);
-        }
-    }
-
-    fn sent(peer: &mut Progress, wal: &mut Frames, me: NodeName, now: u64) -> usize {
-        let mut sent = 0;
-        peer.next(wal, (me, wal.end()), now, usize::MAX, &mut |_| sent += 1).unwrap();
-        sent
     }
 
     #[test]
     fn a_frame_is_sent_once_however_long_it_takes_and_again_if_it_was_lost() {
-        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut wal = Frames::new(me, 1);
-        let (mut peer, nothing) = (Progress::default(), VersionVector::default());
+        let mut link = Link::with_frames(1);
         let mut call = |now: u64, arrived: u64| {
-            peer.has(other, &nothing, arrived, now);
-            sent(&mut peer, &mut wal, me, now)
+            link.hear(0, arrived, now);
+            link.send(now)
         };
         // Heartbeats that were sent after the frame arrive after it.
-        let sent: usize = (1..600).map(|tenth| call(100 * tenth, 100)).sum();
-        assert_eq!(sent, 1);
+        assert_eq!((1..600).map(|tenth| call(100 * tenth, 100)).sum::<usize>(), 1);
         assert_eq!(call(60_000, 59_900), 1);
     }
 
     #[test]
     fn a_frame_that_heartbeats_overtake_is_neither_sent_nor_read_again() {
-        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let (mut wal, mut peer, nothing) =
-            (Frames::new(me, 1), Progress::default(), VersionVector::default());
-        peer.has(other, &nothing, 0, 100);
-        assert_eq!(sent(&mut peer, &mut wal, me, 100), 1);
-        wal.reads = 0;
+        let mut link = Link::with_frames(1);
+        link.hear(0, 0, 100);
+        assert_eq!(link.send(100), 1);
+        link.wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
-            peer.note_queued(now);
-            peer.has(other, &nothing, now, now);
-            peer.pass_known(&mut wal).unwrap();
+            link.peer.note_queued(now);
+            link.hear(0, now, now);
+            link.peer.pass_known(&mut link.wal).unwrap();
         }
-        assert_eq!((sent(&mut peer, &mut wal, me, 70_000), wal.reads), (0, 0));
+        assert_eq!((link.send(70_000), link.wal.reads), (0, 0));
     }
 
     #[test]
     fn a_long_wal_is_read_in_parts_without_waiting_between_them() {
-        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut wal = Frames::new(me, 3 * STEPS);
-        let last = wal.frames[3 * STEPS - 1].clone();
-        let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
-        let mut peer = Progress::default();
-        peer.has(other, &VersionVector::up_to(dot), 0, 1);
+        let mut link = Link::with_frames(3 * STEPS);
+        link.hear(3 * STEPS, 0, 1);
         let mut calls = 1;
-        while sent(&mut peer, &mut wal, me, 1) > 0 || peer.is_reading() {
+        while link.send(1) > 0 || link.peer.is_reading() {
             calls += 1;
         }
-        assert_eq!((peer.known(), calls), (wal.end(), 4));
-        assert!(wal.reads < 4 * STEPS, "{} reads", wal.reads);
+        assert_eq!((link.peer.known(), calls), (link.wal.end(), 4));
+        assert!(link.wal.reads < 4 * STEPS, "{} reads", link.wal.reads);
     }
 
     #[test]
     fn a_slow_search_of_a_long_wal_does_not_begin_again() {
-        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let (mut wal, mut peer) = (Frames::new(me, 20 * STEPS), Progress::default());
-        let mut calls = (1..100).map(|call| {
-            peer.has(other, &VersionVector::default(), 200 * call, 200 * call);
-            sent(&mut peer, &mut wal, me, 200 * call)
-        });
-        assert!(calls.any(|sent| sent > 0));
+        let mut link = Link::with_frames(20 * STEPS);
+        assert!((1..100).any(|call| {
+            link.hear(0, 200 * call, 200 * call);
+            link.send(200 * call) > 0
+        }));
     }
 
     #[test]
     fn after_a_new_connection_only_frames_that_the_peer_may_lack_are_read() {
-        let (me, other) = (NodeName::new("paris"), ReplicaId::new(NodeName::new("tokyo"), 1));
-        let mut wal = Frames::new(me, 100);
-        let last = wal.frames[89].clone();
-        let dot = quipu_crdt::Dot::new(last.incarnation, std::num::NonZeroU64::new(last.last).unwrap());
-        let version = VersionVector::up_to(dot);
-        let mut peer = Progress::default();
-        peer.has(other, &version, 0, 1);
-        assert_eq!(sent(&mut peer, &mut wal, me, 1), 10);
-        wal.reads = 0;
-        peer.reconnect();
-        peer.has(other, &version, 0, 2);
-        assert_eq!(sent(&mut peer, &mut wal, me, 2), 10);
-        assert!(wal.reads < 50, "{} reads", wal.reads);
+        let mut link = Link::with_frames(100);
+        link.hear(90, 0, 1);
+        assert_eq!(link.send(1), 10);
+        link.wal.reads = 0;
+        link.peer.rewind();
+        link.hear(90, 0, 2);
+        assert_eq!(link.send(2), 10);
+        assert!(link.wal.reads < 50, "{} reads", link.wal.reads);
     }
 }

@@ -3,11 +3,10 @@
 //! A retention limit or a purge leaves a gap. Only a newer snapshot closes it, and only a site that has all changes may write that:
 //! one that had read the messages, or that has caught up with every other member since. Until then, no new site serves clients.
 
-use quipu_crdt::NodeName;
-
-use super::{SharedLog, Stage};
-use crate::Site;
-use crate::site::{Effect, IN_SYNC, Now};
+use super::show;
+use crate::protocol::{IN_SYNC, Now};
+use crate::replica::{Cx, members};
+use crate::replication::Peers;
 
 const LOST: &str = "the shared log has lost messages that no snapshot covers: waiting for a snapshot from a site with all \
     changes (start or forget the members that are down)";
@@ -19,84 +18,71 @@ const DELAY: u64 = 3000;
 #[derive(Default)]
 pub(super) struct Loss {
     /// The highest position that the engine no longer has.
-    pub(super) until: u64,
+    until: u64,
     /// The position up to which this site has the content of every message.
-    pub(super) read: u64,
+    read: u64,
     /// The value of `until` at which the site last read the shared log again.
     reread: u64,
     /// The time at which the gap was found. The wall clock is the store's.
     since: Option<Now>,
 }
 
-impl SharedLog {
-    pub(super) fn has_gap(&self) -> bool {
-        self.loss.until > self.last_snapshot.as_ref().map_or(0, |last_snapshot| last_snapshot.position)
+impl Loss {
+    /// Notes the positions of the engine's first and last message, at the beginning of a session.
+    pub(super) const fn begin(&mut self, first: u64, last: u64) {
+        self.until = first - 1;
+        if self.read > last {
+            self.forget_read();
+        }
     }
 
-    /// Returns true if the site may lack the content of removed messages.
-    const fn has_missed(&self) -> bool {
-        self.loss.read < self.loss.until
-    }
-
-    /// Returns true if a site that is loading must not serve clients yet.
-    pub(crate) fn is_incomplete(&self) -> bool {
-        self.has_missed() || self.stage == Stage::Reading
+    /// Notes that the engine has used positions again, so that what was read says nothing.
+    pub(super) const fn forget_read(&mut self) {
+        self.read = 0;
     }
 
     pub(super) fn note_removed(&mut self, position: u64) {
-        self.loss.until = self.loss.until.max(position);
-    }
-}
-
-impl Site {
-    /// Returns true if the site uses a shared log that lacks messages which no snapshot covers.
-    pub fn has_shared_log_gap(&self) -> bool {
-        self.shared_log.as_ref().is_some_and(SharedLog::has_gap)
+        self.until = self.until.max(position);
     }
 
-    /// Returns true if the newest snapshot has changes that this site lacks.
-    pub(super) fn lacks_snapshot(&self) -> bool {
-        let last_snapshot = self.shared_log.as_ref().and_then(|shared_log| shared_log.last_snapshot.as_ref());
-        last_snapshot.is_some_and(|last_snapshot| !self.store.knows(&last_snapshot.version))
-    }
-
-    /// Notes how far the site has everything, and reports the beginning and the end of a gap.
-    pub(super) fn check_gap(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let lacks = self.lacks_snapshot();
-        let Some(shared_log) = self.shared_log.as_mut().filter(|shared_log| shared_log.is_open()) else {
-            return;
-        };
-        let mut tell = |text: &'static str| out.push(Effect::LinkState(NodeName::new("log"), text.into()));
-        if !shared_log.has_gap() {
-            if !lacks {
-                shared_log.loss.read = shared_log.read.0.max(shared_log.loss.until);
-            }
-            if shared_log.loss.since.take().is_some() {
-                tell(IN_SYNC);
-            }
-        } else if shared_log.has_missed() && shared_log.loss.reread < shared_log.loss.until {
-            // A new session finds the newest snapshot, and appends the lost frames that this site has.
-            shared_log.loss.reread = shared_log.loss.until;
-            shared_log.forget(now);
-            shared_log.end_session(now.steady);
-        } else {
-            shared_log.loss.since.get_or_insert(Now { wall: self.store.now(), ..now });
-            tell(LOST);
+    /// Notes that there is no gap. `read` is the position of the last message that was read, unless the site lacks a snapshot.
+    pub(super) fn note_closed(&mut self, read: Option<u64>, cx: &mut Cx<'_>) {
+        self.read = read.map_or(self.read, |read| read.max(self.until));
+        if self.since.take().is_some() {
+            show(IN_SYNC, cx);
         }
+    }
+
+    /// Notes that there is a gap. Returns true if the site must read the shared log again: a new session finds the newest
+    /// snapshot, and appends the lost frames that this site has.
+    pub(super) fn note_gap(&mut self, cx: &mut Cx<'_>) -> bool {
+        if self.has_missed() && self.reread < self.until {
+            self.reread = self.until;
+            return true;
+        }
+        self.since.get_or_insert(Now { wall: cx.store.now(), ..cx.now });
+        show(LOST, cx);
+        false
+    }
+
+    pub(super) const fn until(&self) -> u64 {
+        self.until
+    }
+
+    /// Returns true if the site may lack the content of removed messages.
+    pub(super) const fn has_missed(&self) -> bool {
+        self.read < self.until
     }
 
     /// Returns true if this site may write the snapshot that closes a gap. `is_first` is true for the site that usually writes them.
-    pub(super) fn may_close_gap(&mut self, is_first: bool, now: Now) -> bool {
-        let Some(shared_log) = &self.shared_log else { return false };
-        let Some(since) = shared_log.loss.since else { return false };
-        let has_waited = now.steady >= since.steady + DELAY;
-        if !shared_log.has_missed() {
+    pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &mut Cx<'_>) -> bool {
+        let Some(since) = self.since else { return false };
+        let has_waited = cx.now.steady >= since.steady + DELAY;
+        if !self.has_missed() {
             return is_first || has_waited;
         }
-        let mut others = self.others();
-        others.extend(self.peers.iter().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| *name));
         // A peer's time advances only while this site has all changes of that peer.
-        has_waited
-            && others.iter().all(|name| self.peers.get(name).is_some_and(|peer| peer.time >= since.wall))
+        let is_past = |name| peers.get(name).is_some_and(|peer| peer.time() >= since.wall);
+        has_waited && peers.with_joining(&members::others(cx.store)).all(is_past)
     }
 }

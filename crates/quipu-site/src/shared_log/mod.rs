@@ -1,4 +1,4 @@
-//! Frames through a shared log: a log that all sites share. An engine such as NATS JetStream keeps it.
+//! Replication through a log that all sites share. An engine such as NATS JetStream keeps it.
 //!
 //! Each site appends its frames, and reads those of all others in one order. The shared log takes the place of links for
 //! frames and snapshots. Everything else still goes over links. These rules make it safe:
@@ -10,119 +10,98 @@
 //! - **The engine can lose its end**, for example in a power cut, and then uses positions again. So each session compares the
 //!   last message that was read. If it is another one, the site reads all messages again and appends what is missing.
 //! - **Messages are removed only if the snapshot before the newest one covers them.** Sites that were online can then read on.
+//! - **The shared log belongs to the cluster that its first message names,** even if two sites begin at the same time.
 //!
-//! `engine.rs` has the requests to the engine, and `snapshot.rs` the snapshots. `cluster.rs` says to which cluster a shared log belongs, and
-//! `reader.rs` has the sites that only read it. `parts.rs` splits large contents, `loss.rs` handles messages that the engine has
-//! removed, and `heartbeats.rs` tells which members are absent.
+//! Read-only sites append nothing, are no members and have no links. Others do not know them, so there can be any number.
+//!
+//! `load.rs` and `save.rs` handle snapshots, `parts.rs` large contents, `loss.rs` messages that the engine has removed, and
+//! `keepalive.rs` absent members.
+//!
+//! Imports: `protocol`, `replica`, `replication`, `settings`, `snapshot`.
 
-mod cluster;
-mod heartbeats;
+mod keepalive;
+mod load;
 mod loss;
 mod parts;
-mod reader;
-mod snapshot;
+mod save;
 #[cfg(test)]
 mod tests;
 
-use std::num::NonZeroU64;
+use std::borrow::Cow;
 
-use quipu_crdt::{Dot, Lattice, NodeName, ReplicaId, VersionVector, wire};
+use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{Frame, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::Site;
-pub use crate::protocol::engine::{EngineReply, EngineRequest, StoredMessage};
-use crate::replication::progress::Progress;
-use crate::site::{Effect, Now, Reason};
-use crate::wal::Wal;
-pub(crate) use heartbeats::HEARTBEATS;
-
-use heartbeats::Heartbeats;
+use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Now, Reason, StoredMessage};
+use crate::replica::{Cx, members, version_up_to};
+use crate::replication::{Peers, Progress};
+use crate::settings::ON_SHARED_LOG;
+use crate::snapshot::Snapshots;
+pub(crate) use keepalive::KEEPALIVES;
+use keepalive::Keepalives;
+use load::Newest;
 use loss::Loss;
-use parts::{Incoming, Outgoing, Received};
-use snapshot::{Saving, SnapshotState};
-
-/// The beginning of the address of a site that uses a shared log. The world decides about the rest.
-pub const ON_SHARED_LOG: &str = "log:";
-
-/// The name under which a message goes to all sites that only read the shared log.
-pub const READERS: &str = "";
-
-/// Approximate size of the frames in one message, in bytes.
-const BATCH: usize = 256 << 10;
-
-/// Maximum number of bytes of a message. A larger frame travels in parts.
-const MAX_MESSAGE: usize = 768 << 10;
+use parts::{Assembled, Incoming, Outgoing};
+use save::Saver;
 
 /// Bounds of the time before the next session, in milliseconds.
-const AGAIN: std::ops::Range<u64> = 100..500;
+const RETRY: std::ops::Range<u64> = 100..500;
 
 /// Time after which an engine has its messages on disk, in milliseconds. Until then, the sites must be able to append them again.
 const SYNCED_AFTER: u64 = 300_000;
 
 /// The shared log as a site sees it.
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[derive(Default)]
 pub(crate) struct SharedLog {
-    /// True if the site appends nothing.
-    only_reads: bool,
     stage: Stage,
-    /// The frames of the shared log, as if it were a site. It gets another incarnation in each session.
-    progress: Progress,
-    incarnation: u64,
-    /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
-    seen: VersionVector,
-    /// The position of the last message that was read, and its checksum if it is known.
-    read: (u64, Option<u32>),
-    loss: Loss,
-    heartbeats: Heartbeats,
-    /// The position of this site's last message.
-    own: u64,
-    /// The number of messages that the site has made.
-    messages: u64,
+    /// The time at which the next session begins.
+    next_session: u64,
     /// The position of the message that began the session.
     fence: u64,
     /// The site whose message was the first one of all. It founds the cluster, unless it belongs to one already.
     founder: Option<NodeName>,
     /// The number of the cluster to which the shared log belongs, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
-    /// The newest frames in the message that is being appended, and true if it announces a snapshot.
+    /// The frames of the shared log, as if it were a peer that has another incarnation in each session.
+    progress: Progress,
+    incarnation: u64,
+    /// The position of this site's WAL up to which the shared log has certainly kept everything, the next such position, and its time.
+    kept: (u64, u64, u64),
+    /// The position of this site's last message.
+    own: u64,
+    /// The number of messages that the site has made.
+    messages: u64,
+    /// The newest frames in the content that is being appended, and true if it announces a snapshot.
     appending: Option<(VersionVector, bool)>,
-    /// The remaining parts of that message.
     outgoing: Outgoing,
-    /// The unfinished contents up to the last message that was read.
-    parts: Incoming,
-    last_snapshot: Option<SnapshotState>,
-    /// The checksum of the message up to which the snapshot goes that the session has found.
-    sum: Option<u32>,
-    /// The snapshot that is being read.
+    /// The last message that was read.
+    read: Mark,
+    /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
+    seen: VersionVector,
+    incoming: Incoming,
+    loss: Loss,
+    keepalives: Keepalives,
+    saver: Saver,
+    newest: Option<Newest>,
+    /// The checksum of the last message in the snapshot that the session has found.
+    checksum: Option<u32>,
+    /// The snapshot that is being loaded.
     loading: Option<Box<Store>>,
     /// True if the position of the snapshot means nothing: the engine has lost its end, but not the snapshot.
     is_snapshot_ahead: bool,
     /// True if the site lacks changes that only the snapshot has.
     must_load: bool,
-    /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
-    must_save: bool,
-    saving: Option<Saving>,
-    /// [`Store::flushes`] when the newest snapshot began. A new site could not apply the flushes since then.
-    flushes: u64,
-    /// The size of the messages since the newest snapshot, and of that copy if this site has made it.
-    grown: u64,
-    size: u64,
     /// The time since which the site has lacked changes of the newest snapshot.
-    lacks: Option<u64>,
-    /// An earlier snapshot: its position and the time at which it was found.
-    covered: Option<(u64, u64)>,
-    /// The next time at which the site does something by itself.
-    next: u64,
-    /// The position of this site's WAL up to which the shared log has certainly kept everything, the next such position, and its time.
-    kept: (u64, u64, u64),
+    behind_since: Option<u64>,
 }
 
+/// The stage of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd)]
 enum Stage {
     #[default]
-    Away,
+    Closed,
     Beginning,
     Fencing,
     /// The first part of the snapshot is being read.
@@ -133,54 +112,120 @@ enum Stage {
     Open,
 }
 
+/// The position of a message, and its checksum if that is known.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Mark {
+    position: u64,
+    checksum: Option<u32>,
+}
+
 /// The beginning of a message's content. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
     /// The number of the cluster, or 0 if the site has not joined one. The first message of all names the cluster that its site
     /// founds.
     cluster: u64,
-    /// The incarnation of the site.
     incarnation: ReplicaId,
     /// A number that makes the message another one than all others. Otherwise the loss of what came before could be overlooked.
     number: u64,
     /// The newest snapshot that the site has made: its position and encoded version.
     #[serde(borrow)]
-    last_snapshot: Option<(u64, &'a Bytes)>,
+    snapshot: Option<(u64, &'a Bytes)>,
 }
 
 impl SharedLog {
-    pub(crate) fn new(only_reads: bool) -> Self {
-        Self {
-            only_reads,
-            stage: Stage::Away,
-            progress: Progress::default(),
-            incarnation: 0,
-            seen: VersionVector::default(),
-            read: (0, None),
-            loss: Loss::default(),
-            heartbeats: Heartbeats::default(),
-            own: 0,
-            messages: 0,
-            fence: 0,
-            founder: None,
-            owner: 0,
-            appending: None,
-            outgoing: Outgoing::new(),
-            parts: Incoming::default(),
-            last_snapshot: None,
-            sum: None,
-            loading: None,
-            is_snapshot_ahead: false,
-            must_load: false,
-            must_save: false,
-            saving: None,
-            flushes: 0,
-            grown: 0,
-            size: 0,
-            lacks: None,
-            covered: None,
-            next: 0,
-            kept: (0, 0, 0),
+    /// Receives a reply of the engine.
+    pub(crate) fn receive(
+        &mut self,
+        reply: EngineReply<'_>,
+        snapshots: &mut Snapshots,
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        match reply {
+            EngineReply::Failed => self.end_session(cx.now.steady + cx.replica.rng.u64(RETRY)),
+            EngineReply::Began { first, last, own } => self.begin_session(first, last, own, cx),
+            EngineReply::Appended(position) => self.note_appended(position, cx),
+            EngineReply::Read(messages) => self.read_all(messages, snapshots, cx),
+            EngineReply::Part(part) => self.load(part, snapshots, peers, cx),
+            EngineReply::Saved => {
+                if let Some((position, version)) = self.saver.resume(self.read, cx) {
+                    self.is_snapshot_ahead = false;
+                    self.note_snapshot(position, version, true, cx.now);
+                }
+            }
+            EngineReply::Room => self.append_frames(cx),
+            EngineReply::Removed(position) => self.loss.note_removed(position),
+        }
+    }
+
+    /// Begins a session, appends frames, and loads or saves a snapshot, as far as each is due.
+    pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if self.stage == Stage::Closed && cx.now.steady >= self.next_session {
+            self.stage = Stage::Beginning;
+            request(EngineRequest::Begin, cx);
+        }
+        if self.is_open() {
+            self.incoming.drop_abandoned(cx.now.steady);
+            self.check_gap(cx);
+        }
+        self.keepalives.tick(self.is_open(), peers, cx.store);
+        self.append_frames(cx);
+        if !self.is_open() || self.reload_if_behind(cx) {
+            return;
+        }
+        let is_first = peers.linked().all(|(name, peer)| !peer.is_on_shared_log() || name > cx.name());
+        let is_due = if self.has_gap() {
+            self.loss.may_close_gap(is_first, peers, cx)
+        } else {
+            self.saver.is_due(is_first, cx)
+        };
+        let is_complete =
+            !cx.replica.is_loading() && cx.replica.buffer().is_empty() && self.incoming.is_empty();
+        let begin = (is_due && is_complete && !cx.replica.only_reads()).then_some(self.read);
+        self.saver.tick(begin, self.covered(), self.progress.known(), cx);
+    }
+
+    /// Returns the position of the site's WAL from which the shared log may need frames again.
+    pub(crate) fn needed(&mut self, cx: &mut Cx<'_>) -> u64 {
+        if cx.replica.only_reads() {
+            // The directory can be that of a member which will write again, and whose last frames the shared log lacks.
+            let _ = self.progress.pass_known(cx.wal);
+        }
+        let (kept, next, since) = self.kept;
+        if cx.now.steady >= since + SYNCED_AFTER {
+            self.kept = (next, self.progress.known(), cx.now.steady);
+        }
+        kept
+    }
+
+    /// Opens the session once the site has read up to its beginning, and the site once it has the content.
+    pub(crate) fn open_if_caught_up(&mut self, cx: &mut Cx<'_>) {
+        // A read-only site has no message of its own to wait for.
+        let read = self.read.position.max(self.loss.until()) + u64::from(cx.replica.only_reads());
+        if self.stage < Stage::Reading || read < self.fence {
+            return;
+        }
+        if self.stage == Stage::Reading {
+            self.stage = Stage::Open;
+            if self.lacks_snapshot(cx.store) {
+                return self.reload(cx.now);
+            }
+            if !self.has_gap() {
+                show(IN_SYNC, cx);
+            }
+        }
+        self.check_gap(cx);
+        let is_complete = self.is_open() && !self.is_incomplete() && cx.replica.buffer().stuck().is_none();
+        if !is_complete || !cx.replica.is_loading() || cx.replica.has_reached_target(cx.store).is_some() {
+            return;
+        }
+        let is_founder = self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
+        if members::cluster(cx.store) == 0 && is_founder {
+            members::found(cx.store, self.owner, cx.replica.settings.format);
+        }
+        if members::cluster(cx.store) != 0 {
+            cx.replica.open(cx.store);
         }
     }
 
@@ -189,305 +234,274 @@ impl SharedLog {
         self.stage == Stage::Open
     }
 
-    /// Returns the position of the site's WAL up to which the shared log has everything.
-    pub(crate) const fn known(&self) -> u64 {
-        self.progress.known()
+    /// Returns the position of the site's WAL up to which the shared log has everything, if it is open.
+    pub(crate) fn known(&self) -> Option<u64> {
+        self.is_open().then_some(self.progress.known())
     }
 
-    /// Returns the position of the site's WAL from which the shared log may need frames again.
-    pub(crate) fn needed(&mut self, now: u64) -> u64 {
-        let (kept, next, since) = self.kept;
-        if now >= since + SYNCED_AFTER {
-            self.kept = (next, self.known(), now);
+    /// Returns true if the engine has removed messages that no snapshot covers.
+    pub(crate) fn has_gap(&self) -> bool {
+        self.loss.until() > self.covered()
+    }
+
+    /// Returns true if a site that is loading must not serve clients yet.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.loss.has_missed() || self.stage == Stage::Reading
+    }
+
+    /// Returns the time since which the shared log has brought a member nothing from this site.
+    pub(crate) fn silent_since(&self, name: NodeName) -> u64 {
+        self.keepalives.silent_since(name, self.is_open())
+    }
+
+    /// Returns the time up to which [`SharedLog::silent_since`] is known to hold, at most `time`.
+    pub(crate) fn silent_until(&self, time: u64) -> u64 {
+        if self.is_open() { self.keepalives.read_until().min(time) } else { time }
+    }
+
+    fn begin_session(&mut self, first: u64, last: u64, own: u64, cx: &mut Cx<'_>) {
+        self.reset_progress(cx.now);
+        if !(first..=last).contains(&self.read.position) {
+            self.forget(cx.now);
         }
-        kept
+        self.own = own;
+        self.loss.begin(first, last);
+        self.incoming.refresh(cx.now.steady);
+        if cx.replica.only_reads() {
+            // A snapshot can cover the last message.
+            return self.note_fence(last + 1, cx);
+        }
+        self.stage = Stage::Fencing;
+        let founded = if last == 0 { cx.replica.rng.u64(1..) } else { 0 };
+        self.append(founded, &[], VersionVector::default(), cx);
     }
 
-    /// Notes that the shared log has these changes.
-    fn has(&mut self, version: &VersionVector, now: Now) {
-        let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
-        self.progress.has(incarnation, version, now.steady, now.steady);
+    fn note_fence(&mut self, position: u64, cx: &mut Cx<'_>) {
+        self.stage = Stage::Choosing;
+        self.fence = position;
+        request(EngineRequest::Load, cx);
     }
 
-    /// Notes changes that were read in the shared log or in its snapshot.
-    fn saw(&mut self, version: &VersionVector, now: Now) {
-        self.seen.join(version);
-        self.has(version, now);
+    fn end_session(&mut self, next: u64) {
+        self.stage = Stage::Closed;
+        self.next_session = next;
+        self.appending = None;
+        self.loading = None;
+        self.saver.cancel();
+        self.outgoing.cancel();
     }
 
     /// Begins again, because the engine has lost messages.
     fn forget(&mut self, now: Now) {
-        (self.read, self.last_snapshot, self.kept) = ((0, None), None, (0, 0, now.steady));
-        (self.seen, self.owner, self.parts) = (VersionVector::default(), 0, Incoming::default());
-        self.begin_progress(now);
+        self.read = Mark::default();
+        self.newest = None;
+        self.kept = (0, 0, now.steady);
+        self.seen = VersionVector::default();
+        self.owner = 0;
+        self.incoming = Incoming::default();
+        self.reset_progress(now);
     }
 
-    /// Takes back what the site thought of messages that it has not read.
-    fn begin_progress(&mut self, now: Now) {
+    /// Takes back what the site assumed of messages that it has not read.
+    fn reset_progress(&mut self, now: Now) {
         self.incarnation += 1;
-        let seen = std::mem::take(&mut self.seen);
-        self.has(&seen, now);
-        self.seen = seen;
+        self.note_stored(&self.seen.clone(), now);
     }
 
-    fn end_session(&mut self, next: u64) {
-        (self.stage, self.next) = (Stage::Away, next);
-        (self.appending, self.loading, self.saving) = (None, None, None);
-        self.outgoing.cancel();
+    /// Notes that the shared log has these changes.
+    fn note_stored(&mut self, version: &VersionVector, now: Now) {
+        let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
+        self.progress.note_version(incarnation, version, now.steady, now.steady);
     }
 
-    /// Appends the next part of the content that is under way. Returns false if there is none.
-    fn append(&mut self, now: Now, out: &mut Vec<Effect>) -> bool {
-        let Some(part) = self.outgoing.next(now.steady) else { return false };
-        out.push(Effect::SharedLog(EngineRequest::Append(self.own, part)));
-        true
+    /// Notes changes that were read in the shared log or in its snapshot.
+    fn note_seen(&mut self, version: &VersionVector, now: Now) {
+        self.seen.join(version);
+        self.note_stored(version, now);
     }
 
-    /// Appends a content, in parts if it is large.
-    fn append_all(&mut self, content: Vec<u8>, version: VersionVector, now: Now, out: &mut Vec<Effect>) {
-        self.outgoing.begin(content);
-        let announces = self.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
-        self.appending = Some((version, announces));
-        self.append(now, out);
-    }
-
-    /// Notes the next message, and returns the content that it completes.
-    fn complete(&mut self, stored: &StoredMessage, sum: u32, now: Now) -> Option<Vec<u8>> {
-        if stored.position > self.read.0 + 1 {
-            self.note_removed(stored.position - 1);
-            self.parts = Incoming::default();
+    fn check_gap(&mut self, cx: &mut Cx<'_>) {
+        if !self.has_gap() {
+            let read = Some(self.read.position).filter(|_| !self.lacks_snapshot(cx.store));
+            self.loss.note_closed(read, cx);
+        } else if self.loss.note_gap(cx) {
+            self.forget(cx.now);
+            self.end_session(cx.now.steady);
         }
-        self.read = (stored.position, Some(sum));
-        self.grown += stored.message.len() as u64;
-        match self.parts.add(stored, now.steady) {
-            Received::Content(content) => return Some(content),
-            Received::Incomplete => {}
-            Received::Orphan => self.note_removed(stored.position),
-        }
-        None
-    }
-}
-
-impl Site {
-    /// Returns the position of the WAL up to which the shared log has everything, if the site uses one that can be reached.
-    pub fn known_to_shared_log(&self) -> Option<u64> {
-        self.shared_log.as_ref().filter(|shared_log| shared_log.is_open()).map(SharedLog::known)
-    }
-
-    /// Takes an answer of the engine.
-    pub(crate) fn hear_shared_log(
-        &mut self,
-        reply: EngineReply<'_>,
-        wal: &mut impl Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) {
-        let Some(shared_log) = &mut self.shared_log else { return };
-        match reply {
-            EngineReply::Failed => shared_log.end_session(now.steady + self.rng.u64(AGAIN)),
-            EngineReply::Began { first, last, own } => {
-                shared_log.begin_progress(now);
-                if shared_log.read.0 > last || shared_log.read.0 < first {
-                    shared_log.forget(now);
-                }
-                (shared_log.loss.until, shared_log.own, shared_log.stage) = (first - 1, own, Stage::Fencing);
-                if shared_log.loss.read > last {
-                    shared_log.loss.read = 0;
-                }
-                shared_log.parts.refresh(now.steady);
-                if shared_log.only_reads {
-                    // A snapshot can cover the last message.
-                    (shared_log.stage, shared_log.fence) = (Stage::Choosing, last + 1);
-                    return out.push(Effect::SharedLog(EngineRequest::Load));
-                }
-                let founded = if last == 0 { self.rng.u64(1..) } else { 0 };
-                let content = self.shared_log_head(founded);
-                self.with_shared_log(|shared_log| {
-                    shared_log.append_all(content, VersionVector::default(), now, out)
-                });
-            }
-            EngineReply::Appended(position) => self.note_appended(position, wal, now, out),
-            EngineReply::Read(messages) => self.read_shared_log(messages, wal, now, out),
-            EngineReply::Part(part) => self.load(part, wal, now, out),
-            EngineReply::Saved => self.go_on_saving(wal, now, out),
-            EngineReply::Room => self.publish(wal, now, out),
-            EngineReply::Removed(position) => shared_log.note_removed(position),
-        }
-    }
-
-    fn with_shared_log<T>(&mut self, act: impl FnOnce(&mut SharedLog) -> T) -> Option<T> {
-        self.shared_log.as_mut().map(act)
-    }
-
-    /// Does the periodic work.
-    pub(crate) fn tend_shared_log(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let Some(shared_log) = &mut self.shared_log else { return };
-        if shared_log.stage == Stage::Away && now.steady >= shared_log.next {
-            shared_log.stage = Stage::Beginning;
-            out.push(Effect::SharedLog(EngineRequest::Begin));
-        }
-        if shared_log.is_open() {
-            shared_log.parts.drop_abandoned(now.steady);
-        }
-        self.check_gap(now, out);
-        self.watch_absent();
-        self.publish(wal, now, out);
-        self.save_to_shared_log(wal, now, out);
-    }
-
-    /// Returns the beginning of a message's content. A site without a cluster names the one that it would found.
-    fn shared_log_head(&mut self, founded: u64) -> Vec<u8> {
-        let (cluster, incarnation) = (self.cluster(), self.store.id());
-        let cluster = if cluster == 0 { founded } else { cluster };
-        let time = self.store.now();
-        let number = self.with_shared_log(|shared_log| {
-            shared_log.messages += 1;
-            shared_log.heartbeats.note_made(shared_log.messages, time);
-            shared_log.messages
-        });
-        let number = number.unwrap_or_default();
-        let last_snapshot =
-            self.shared_log.as_mut().and_then(|shared_log| shared_log.last_snapshot.as_ref()?.to_announce());
-        let last_snapshot =
-            last_snapshot.as_ref().map(|(position, version)| (*position, Bytes::new(version)));
-        postcard::to_allocvec(&Head { cluster, incarnation, number, last_snapshot })
-            .expect("a head can be encoded")
-    }
-
-    fn note_appended(&mut self, position: u64, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let Some(shared_log) = &mut self.shared_log else { return };
-        shared_log.own = position;
-        shared_log.outgoing.acknowledge(now.steady);
-        if shared_log.append(now, out) {
-            return;
-        }
-        if let Some((version, announces)) = shared_log.appending.take() {
-            shared_log.has(&version, now);
-            if let Some(last_snapshot) = shared_log.last_snapshot.as_mut().filter(|_| announces) {
-                last_snapshot.is_news = false;
-            }
-        }
-        if shared_log.stage == Stage::Fencing {
-            (shared_log.stage, shared_log.fence) = (Stage::Choosing, position);
-            out.push(Effect::SharedLog(EngineRequest::Load));
-        }
-        // Clients may wait for this.
-        out.push(Effect::Confirmed);
-        self.publish(wal, now, out);
     }
 
     /// Appends the frames that the shared log lacks.
-    fn publish(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let is_ready = |shared_log: &SharedLog| {
-            shared_log.is_open() && shared_log.appending.is_none() && !shared_log.only_reads
-        };
-        if !self.shared_log.as_ref().is_some_and(is_ready) {
+    fn append_frames(&mut self, cx: &mut Cx<'_>) {
+        if !self.is_open() || self.appending.is_some() || cx.replica.only_reads() {
             return;
         }
-        self.commit(wal, now);
-        let (me, until, version) = (self.name(), self.sendable(wal), self.store.version());
-        let Some(shared_log) = &mut self.shared_log else { return };
-        let (mut frames, mut last) = (Vec::new(), VersionVector::default());
+        cx.commit();
+        let own = (cx.name(), cx.replica.holdback.sendable(cx.wal));
+        let mut frames = Vec::new();
+        let mut last = VersionVector::default();
         let mut add = |frame: &Frame| {
             let bytes = std::mem::take(&mut frames);
             frames = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
-            last.join(&up_to(frame));
+            last.join(&version_up_to(frame.incarnation, frame.last));
         };
-        let sent =
-            shared_log.progress.next(wal, (me, until), now.steady, shared_log.outgoing.batch(), &mut add);
-        if sent.is_err() || shared_log.progress.lacks_forgotten(wal, &version) {
-            shared_log.must_save = true;
+        let sent = self.progress.next(cx.wal, own, cx.now.steady, self.outgoing.batch(), &mut add);
+        if sent.is_err() || self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
+            self.saver.require();
         }
-        let announces = shared_log.last_snapshot.as_ref().is_some_and(|last_snapshot| last_snapshot.is_news);
-        if !frames.is_empty() || announces || shared_log.is_heartbeat_due(now.steady) {
-            let content = [self.shared_log_head(0), frames].concat();
-            self.with_shared_log(|shared_log| shared_log.append_all(content, last, now, out));
+        let announces = self.newest.as_ref().is_some_and(|newest| newest.is_unannounced);
+        let idle = cx.now.steady.saturating_sub(self.outgoing.latest());
+        if !frames.is_empty() || announces || self.keepalives.is_due(idle) {
+            self.append(0, &frames, last, cx);
         }
     }
 
-    fn read_shared_log(
-        &mut self,
-        messages: &[StoredMessage],
-        wal: &mut impl Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
-    ) {
+    /// Appends a content, whose frames go up to the version `last`. A site without a cluster names the one that it would found.
+    fn append(&mut self, founded: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
+        self.messages += 1;
+        self.keepalives.note_made(self.messages, cx.store.now());
+        let announced = self.newest.as_ref().filter(|newest| newest.is_unannounced);
+        let announced = announced.map(|newest| (newest.position, wire::encode(&newest.version)));
+        let head = Head {
+            cluster: Some(members::cluster(cx.store)).filter(|number| *number != 0).unwrap_or(founded),
+            incarnation: cx.store.id(),
+            number: self.messages,
+            snapshot: announced.as_ref().map(|(position, version)| (*position, Bytes::new(version))),
+        };
+        self.outgoing.begin([&postcard::to_allocvec(&head).expect("a head can be encoded"), frames].concat());
+        self.appending = Some((last, announced.is_some()));
+        self.append_part(cx);
+    }
+
+    /// Appends the next part of the content that is under way. Returns false if there is none.
+    fn append_part(&mut self, cx: &mut Cx<'_>) -> bool {
+        let Some(part) = self.outgoing.next(cx.now.steady) else { return false };
+        request(EngineRequest::Append(self.own, part), cx);
+        true
+    }
+
+    fn note_appended(&mut self, position: u64, cx: &mut Cx<'_>) {
+        self.own = position;
+        self.outgoing.acknowledge(cx.now.steady);
+        if self.append_part(cx) {
+            return;
+        }
+        if let Some((version, has_announced)) = self.appending.take() {
+            self.note_stored(&version, cx.now);
+            if let Some(newest) = self.newest.as_mut().filter(|_| has_announced) {
+                newest.is_unannounced = false;
+            }
+        }
+        if self.stage == Stage::Fencing {
+            self.note_fence(position, cx);
+        }
+        // Clients may wait for this.
+        cx.out.push(Effect::Confirmed);
+        self.append_frames(cx);
+    }
+
+    fn read_all(&mut self, messages: &[StoredMessage], snapshots: &mut Snapshots, cx: &mut Cx<'_>) {
         for stored in messages {
-            let sum = crc32fast::hash(&stored.message);
-            let Some(shared_log) = &mut self.shared_log else { return };
-            if stored.position == shared_log.read.0 && shared_log.read.1.is_some_and(|before| before != sum) {
-                let is_copied = shared_log
-                    .last_snapshot
-                    .as_ref()
-                    .is_some_and(|last_snapshot| last_snapshot.position == stored.position);
-                shared_log.forget(now);
-                (shared_log.is_snapshot_ahead, shared_log.loss.read) = (is_copied, 0);
-                return shared_log.end_session(now.steady);
+            let checksum = crc32fast::hash(&stored.message);
+            if stored.position == self.read.position
+                && self.read.checksum.is_some_and(|before| before != checksum)
+            {
+                self.is_snapshot_ahead =
+                    self.newest.as_ref().is_some_and(|newest| newest.position == stored.position);
+                self.forget(cx.now);
+                self.loss.forget_read();
+                return self.end_session(cx.now.steady);
             }
-            if stored.position <= shared_log.read.0 {
-                continue;
-            }
-            if stored.position == 1 {
-                shared_log.founder = Some(stored.site);
-            }
-            shared_log.heartbeats.note_site(stored.site, self.store.now());
-            let Some(content) = shared_log.complete(stored, sum, now) else { continue };
-            if let Err(reason) = self.learn_all(&content, wal, now) {
-                out.push(Effect::LinkState(NodeName::new("log"), reason.text.into()));
+            if stored.position > self.read.position
+                && let Some(content) = self.assemble(stored, checksum, cx)
+                && let Err(reason) = self.apply(&content, cx)
+            {
+                show(reason.text, cx);
                 // An operator must act.
-                self.with_shared_log(|shared_log| shared_log.end_session(now.steady + 10 * AGAIN.end));
-                return;
+                return self.end_session(cx.now.steady + 10 * RETRY.end);
             }
         }
-        self.arrive(now, out);
-        self.open_if_complete();
-        let after = self.shared_log.as_ref().filter(|shared_log| shared_log.stage >= Stage::Reading);
-        out.extend(after.map(|shared_log| Effect::SharedLog(EngineRequest::Read(shared_log.read.0))));
+        self.open_if_caught_up(cx);
+        if !self.is_incomplete() {
+            snapshots.open_if_complete(cx.store, cx.replica);
+        }
+        if self.stage >= Stage::Reading {
+            request(EngineRequest::Read(self.read.position), cx);
+        }
     }
 
-    /// Applies the frames of a message.
-    fn learn_all(&mut self, content: &[u8], wal: &mut impl Wal, now: Now) -> Result<(), Reason> {
-        let damaged = |_| Reason { text: "a damaged message".to_owned(), is_for_both: false };
-        let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(damaged)?;
-        self.check_cluster(head.cluster)?;
-        if self.shared_log.as_ref().is_some_and(|shared_log| ![0, shared_log.owner].contains(&head.cluster)) {
+    /// Notes the next message, and returns the content that it completes.
+    fn assemble(&mut self, stored: &StoredMessage, checksum: u32, cx: &Cx<'_>) -> Option<Vec<u8>> {
+        if stored.position == 1 {
+            self.founder = Some(stored.site);
+        }
+        if stored.position > self.read.position + 1 {
+            self.loss.note_removed(stored.position - 1);
+            self.incoming = Incoming::default();
+        }
+        self.read = Mark { position: stored.position, checksum: Some(checksum) };
+        self.keepalives.note_site(stored.site, cx.store.now());
+        self.saver.note_message(stored.message.len());
+        match self.incoming.add(stored, cx.now.steady) {
+            Assembled::Content(content) => return Some(content),
+            Assembled::Incomplete => {}
+            Assembled::Orphan => self.loss.note_removed(stored.position),
+        }
+        None
+    }
+
+    /// Applies the frames of a content.
+    fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
+        let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::damaged)?;
+        self.check_cluster(head.cluster, cx.store)?;
+        if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
         }
-        let is_news =
-            |shared_log: &SharedLog| shared_log.read.0 + u64::from(shared_log.only_reads) > shared_log.fence;
-        let is_news = self.shared_log.as_ref().is_some_and(is_news);
-        // The first part of the snapshot has told what was there when the session began.
-        if let Some((position, version)) = head.last_snapshot.filter(|_| is_news) {
-            let version = wire::decode(version).map_err(|_| damaged(postcard::Error::SerdeDeCustom))?;
-            self.with_shared_log(|shared_log| shared_log.note_snapshot(position, version, false, now));
+        // The first part of the snapshot has shown what was there when the session began.
+        let is_new = self.read.position + u64::from(cx.replica.only_reads()) > self.fence;
+        if let Some((position, version)) = head.snapshot.filter(|_| is_new) {
+            self.note_snapshot(position, wire::decode(version).map_err(Reason::damaged)?, false, cx.now);
         }
-        let (mut last, is_own) = (VersionVector::default(), head.incarnation == self.store.id());
+        let is_own = head.incarnation == cx.store.id();
         if is_own {
-            self.with_shared_log(|shared_log| shared_log.heartbeats.note_own(head.number));
+            self.keepalives.note_own(head.number);
         }
+        let mut last = VersionVector::default();
         while !rest.is_empty() {
-            let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).map_err(damaged)?;
+            let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::damaged)?;
             rest = more;
             let frame = Frame::from_bytes(bytes.to_vec())?;
-            let shared_log = self.shared_log.as_ref();
-            let seen = shared_log
-                .map_or(0, |shared_log| shared_log.seen.of(frame.incarnation))
-                .max(last.of(frame.incarnation));
             // A message that comes late can follow others that the engine has lost.
-            if frame.first <= seen + 1 {
-                last.join(&up_to(&frame));
+            if frame.first <= self.seen.of(frame.incarnation).max(last.of(frame.incarnation)) + 1 {
+                last.join(&version_up_to(frame.incarnation, frame.last));
             }
             if !is_own {
-                self.learn(frame.bytes, wal, now)?;
+                cx.learn(frame.bytes)?;
             }
         }
-        self.with_shared_log(|shared_log| shared_log.saw(&last, now));
+        self.note_seen(&last, cx.now);
         Ok(())
+    }
+
+    /// Learns to which cluster the shared log belongs. Fails if this site belongs to another one.
+    fn check_cluster(&mut self, number: u64, store: &mut Store) -> Result<(), Reason> {
+        if self.owner == 0 {
+            self.owner = number;
+        }
+        if [0, self.owner].contains(&members::cluster(store)) || self.owner == 0 {
+            return Ok(());
+        }
+        Err(Reason::local(
+            "the shared log belongs to another cluster: to keep this site's data, give the log another name at all sites \
+             that have it; to join the other cluster instead, start with an empty data directory",
+        ))
     }
 }
 
-/// Returns the version of everything up to a frame of one incarnation.
-fn up_to(frame: &Frame) -> VersionVector {
-    let dot = NonZeroU64::new(frame.last).map(|number| Dot::new(frame.incarnation, number));
-    dot.map_or_else(VersionVector::default, VersionVector::up_to)
+fn request(request: EngineRequest, cx: &mut Cx<'_>) {
+    cx.out.push(Effect::SharedLog(request));
+}
+
+/// Shows the operator the state of the shared log.
+fn show(state: impl Into<Cow<'static, str>>, cx: &mut Cx<'_>) {
+    cx.show(NodeName::new("log"), state);
 }

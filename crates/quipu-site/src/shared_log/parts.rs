@@ -4,7 +4,13 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 
-use super::{BATCH, MAX_MESSAGE, StoredMessage};
+use crate::protocol::StoredMessage;
+
+/// Approximate size of the frames in one message, in bytes.
+const BATCH: usize = 256 << 10;
+
+/// Maximum size of a message, in bytes. A larger frame travels in parts.
+const MAX_MESSAGE: usize = 768 << 10;
 
 /// The flags of a message: it is the first part of its content, the last one, or both.
 const FIRST: u8 = 1;
@@ -30,12 +36,18 @@ pub(super) struct Outgoing {
     /// The size of the part that is not acknowledged yet.
     in_flight: usize,
     /// The time of the latest append.
-    pub(super) latest: u64,
+    latest: u64,
+}
+
+impl Default for Outgoing {
+    fn default() -> Self {
+        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: 0 }
+    }
 }
 
 impl Outgoing {
-    pub(super) const fn new() -> Self {
-        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: 0 }
+    pub(super) const fn latest(&self) -> u64 {
+        self.latest
     }
 
     /// Returns the size of the frames that usually fit into one message.
@@ -44,7 +56,8 @@ impl Outgoing {
     }
 
     pub(super) fn begin(&mut self, content: Vec<u8>) {
-        (self.content, self.sent) = (content, 0);
+        self.content = content;
+        self.sent = 0;
     }
 
     /// Returns the next message, unless the content is complete.
@@ -53,7 +66,9 @@ impl Outgoing {
         let is_last = self.sent + part.len() == self.content.len();
         let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
         let message = [&[flags], part].concat();
-        (self.sent, self.in_flight, self.latest) = (self.sent + part.len(), part.len(), now);
+        self.sent += part.len();
+        self.in_flight = part.len();
+        self.latest = now;
         if is_last {
             self.begin(Vec::new());
         }
@@ -62,7 +77,8 @@ impl Outgoing {
 
     /// Notes that the latest message is stored.
     pub(super) fn acknowledge(&mut self, now: u64) {
-        let (size, time) = (std::mem::take(&mut self.in_flight), now.saturating_sub(self.latest));
+        let size = std::mem::take(&mut self.in_flight);
+        let time = now.saturating_sub(self.latest);
         if time < FAST && size >= self.batch() {
             self.limit = MAX_MESSAGE.min(2 * self.limit);
         } else if time > 2 * FAST && size > MIN_PART {
@@ -85,7 +101,7 @@ impl Outgoing {
 pub(super) struct Incoming(BTreeMap<NodeName, (u64, Vec<u8>)>);
 
 /// The result of reading a message.
-pub(super) enum Received {
+pub(super) enum Assembled {
     Content(Vec<u8>),
     /// The content has further parts.
     Incomplete,
@@ -98,19 +114,19 @@ impl Incoming {
         self.0.is_empty()
     }
 
-    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Received {
-        let Some((flags, part)) = stored.message.split_first() else { return Received::Incomplete };
+    pub(super) fn add(&mut self, stored: &StoredMessage, now: u64) -> Assembled {
+        let Some((flags, part)) = stored.message.split_first() else { return Assembled::Incomplete };
         let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
             Some((_, content)) => content,
-            None => return Received::Orphan,
+            None => return Assembled::Orphan,
         };
         content.extend_from_slice(part);
         if flags & LAST != 0 {
-            return Received::Content(content);
+            return Assembled::Content(content);
         }
         self.0.insert(stored.site, (now, content));
-        Received::Incomplete
+        Assembled::Incomplete
     }
 
     /// Restarts the timeouts, after a time in which nothing could be read.

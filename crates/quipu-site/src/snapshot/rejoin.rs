@@ -5,17 +5,17 @@
 //! its members are linked, and it has refused a snapshot of every site that has something of what it lacks.
 //!
 //! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own content aside, loads the
-//! snapshot as usual, and [merges](Store::merge) the two before it saves them. The other sites then get the merged snapshot. A crash
+//! snapshot as usual, and [merges](quipu_store::Store::merge) the two before it saves them. The other sites then get the merged snapshot. A crash
 //! before the merge is saved leaves the old content in the data directory.
 
-use quipu_crdt::{Lattice, NodeName, VersionVector};
-use quipu_store::Store;
+use std::collections::BTreeMap;
 
-use crate::Site;
-use crate::protocol::message::{Divergence, Message};
-use crate::replication::peer::{Peer, Sending};
-use crate::site::{Effect, Now, Reason};
-use crate::wal::Wal;
+use quipu_crdt::{Lattice, NodeName, VersionVector};
+use quipu_store::LoadedSnapshot;
+
+use crate::protocol::{Divergence, Message, Reason};
+use crate::replica::Cx;
+use crate::replication::{Peer, Peers};
 
 /// The first format whose releases merge snapshots.
 const MERGES: u8 = 6;
@@ -26,9 +26,21 @@ const MERGE_DELAY: u64 = 1000;
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
 const DIVERGENCE_TTL: u64 = 1000;
 
-/// The refusals of snapshots on one link.
+/// The refusals of snapshots, and the state of a merge.
 #[derive(Default)]
 pub(crate) struct Rejoin {
+    links: BTreeMap<NodeName, Negotiation>,
+    /// The time since which only a merge can supply what this site lacks.
+    needs_merge: Option<u64>,
+    /// The content from before a snapshot that lacked a part of it, until the two are merged.
+    unmerged: Option<LoadedSnapshot>,
+    /// True from the beginning of a merge until the site serves clients again.
+    is_merging: bool,
+}
+
+/// The refusals of snapshots on the latest link to a site.
+#[derive(Default)]
+struct Negotiation {
     /// True if the next snapshot comes because this site was empty, whatever the WAL of the sender has.
     is_joining: bool,
     /// The peer's latest snapshot, if this site has refused it and still lacks a part of it.
@@ -48,180 +60,191 @@ struct Refused {
 }
 
 impl Rejoin {
-    pub(crate) fn new(is_joining: bool) -> Self {
-        Self { is_joining, ..Self::default() }
-    }
-}
-
-impl Peer {
-    /// Returns the refused snapshot of a linked site.
-    fn refused(&self) -> Option<&Refused> {
-        self.rejoin.refused.as_ref().filter(|_| self.is_linked())
+    /// Begins anew with a site. `is_joining` is true if this one is empty.
+    pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
+        self.links.insert(name, Negotiation { is_joining, ..Negotiation::default() });
     }
 
-    /// Returns true if neither the site's WAL nor its snapshot has what this site needs.
-    fn is_diverged(&self) -> bool {
-        self.refused().is_some_and(|refused| refused.ours.is_some())
+    pub(crate) fn forget(&mut self, name: NodeName) {
+        self.links.remove(&name);
     }
 
-    /// Returns the current state of a linked site.
-    fn divergence(&self) -> Divergence {
-        let theirs = self.rejoin.theirs;
-        let is_current = self.is_linked() && self.arrived <= theirs.sent.saturating_add(DIVERGENCE_TTL);
-        if is_current { theirs } else { Divergence::default() }
+    /// Sets the content aside if a snapshot of this site is to be merged with it. Returns false otherwise.
+    pub(super) fn begin_merge(&mut self, name: NodeName, peers: &Peers, cx: &mut Cx<'_>) -> bool {
+        let is_partner = self.merge_partner(peers, cx) == Some(name);
+        if is_partner && self.unmerged.replace(cx.store.snapshot()).is_none() {
+            self.is_merging = true;
+            cx.show(name, "both sites have writes that no log has any more: merging");
+        }
+        is_partner
     }
-}
 
-impl Site {
-    /// Uses a complete snapshot from a linked site, in place of the content or beside it, or refuses it.
-    pub(super) fn accept_snapshot(
+    /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
+    pub(super) fn merge(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
+        let Some(own) = self.unmerged.take() else { return true };
+        cx.commit();
+        if cx.store.merge(own).is_err() {
+            let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
+            cx.show(cx.name(), problem);
+            return false;
+        }
+        cx.retry_buffered();
+        // Every site needs the merged snapshot, whatever it has received before.
+        peers.update_all(Peer::hasten_snapshot);
+        true
+    }
+
+    pub(super) const fn end_merge(&mut self) {
+        self.is_merging = false;
+    }
+
+    /// Notes that a site's snapshot has replaced the content.
+    pub(super) fn accept(&mut self, name: NodeName) {
+        self.needs_merge = None;
+        self.links
+            .entry(name)
+            .and_modify(|link| *link = Negotiation { theirs: link.theirs, ..Negotiation::default() });
+        // The earlier refusals were about other content.
+        self.links
+            .values_mut()
+            .filter_map(|link| link.refused.as_mut())
+            .for_each(|refused| refused.ours = None);
+    }
+
+    /// Notes that a site's snapshot with the version `target` lacks a part of the content.
+    ///
+    /// # Errors
+    /// The sites cannot merge their snapshots, so an operator must act.
+    pub(super) fn refuse(
         &mut self,
         name: NodeName,
-        (snapshot, target): (Store, VersionVector),
-        wal: &mut impl Wal,
-        now: Now,
-        out: &mut Vec<Effect>,
+        target: VersionVector,
+        peers: &Peers,
+        cx: &Cx<'_>,
     ) -> Result<(), Reason> {
-        let may_merge = self.merge_partner(now) == Some(name);
-        let can_wait = self.merges_with(name);
-        let Some(peer) = self.peers.get_mut(&name) else { return Ok(()) };
-        let is_joining = std::mem::take(&mut peer.rejoin.is_joining);
-        peer.rejoin.refused = None;
-        let had_unmerged = self.snapshots.unmerged.is_some();
-        if self.replace_store(snapshot, target.clone(), may_merge, wal, now) {
-            if !had_unmerged && self.snapshots.unmerged.is_some() {
-                self.snapshots.is_merging = true;
-                let text = "both sites have writes that no log has any more: merging";
-                out.push(Effect::LinkState(name, text.into()));
-            }
-            // The earlier refusals were about other content.
-            let refusals = self.peers.values_mut().filter_map(|peer| peer.rejoin.refused.as_mut());
-            refusals.for_each(|refused| refused.ours = None);
-            self.peers.entry(name).and_modify(Peer::forget_snapshot);
-            self.snapshots.needs_merge = None;
-            self.snapshots.replace();
-            self.save_if_due(wal, now, out);
-            return Ok(());
-        }
+        let link = self.links.entry(name).or_default();
+        let is_joining = std::mem::take(&mut link.is_joining);
+        link.refused = None;
         // Incomplete content cannot be merged.
-        let is_valid = self.target.as_ref().is_none_or(|target| self.store.knows(target));
-        if !(can_wait && (is_valid || is_joining || self.snapshots.is_merging)) {
+        let is_valid = cx.replica.has_reached_target(cx.store) != Some(false);
+        if !(can_merge(name, peers, cx) && (is_valid || is_joining || self.is_merging)) {
             return Err(Reason::for_both(format!(
                 "this site and {name} each lack changes that the other's log no longer has: start one with an empty data \
                  directory and --peer"
             )));
         }
-        let ours = (!is_joining && !self.is_loading()).then(|| self.store.version());
-        let refused = Refused { target, lacked: 0, ours };
-        self.peers.entry(name).and_modify(|peer| peer.rejoin.refused = Some(refused));
+        let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
+        link.refused = Some(Refused { target, lacked: 0, ours });
         Ok(())
     }
 
-    /// Returns true if this site and a peer can agree on a merge.
-    fn merges_with(&self, name: NodeName) -> bool {
-        self.settings.format >= MERGES
-            && self.shared_log.is_none()
-            && self.peer(name).is_some_and(|peer| peer.reads() >= MERGES)
-    }
-
     /// Finds out whether only a merge can supply what the refused snapshots have. `others` are the other members.
-    pub(crate) fn tend_refusals(&mut self, others: &[NodeName], now: Now, out: &mut Vec<Effect>) {
-        let since = self.snapshots.needs_merge.take();
-        if self.peers.values().all(|peer| peer.refused().is_none()) {
+    pub(crate) fn tick(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+        let since = self.needs_merge.take();
+        if self.refusals(peers).next().is_none() {
             return;
         }
-        let (version, mut has_progress) = (self.store.version(), false);
-        for peer in self.peers.values_mut() {
-            let Some(mut refused) = peer.rejoin.refused.take() else { continue };
-            let lacked =
-                refused.target.iter().map(|(incarnation, last)| last.saturating_sub(version.of(incarnation)));
+        let version = cx.store.version();
+        let mut has_progress = false;
+        for (name, link) in &mut self.links {
+            let Some(mut refused) = link.refused.take() else { continue };
+            let lacked = refused.target.iter().map(|(author, last)| last.saturating_sub(version.of(author)));
             let lacked = lacked.fold(0, u64::saturating_add);
             has_progress |= lacked < std::mem::replace(&mut refused.lacked, lacked);
-            refused.ours.take_if(|ours| peer.reported().includes(ours));
-            peer.rejoin.refused = Some(refused).filter(|_| lacked > 0);
+            refused.ours.take_if(|ours| peers.get(*name).is_some_and(|peer| peer.reported().includes(ours)));
+            link.refused = Some(refused).filter(|_| lacked > 0);
         }
-        let Some((name, _)) = self.peers().find(|(_, peer)| peer.is_diverged()) else { return };
-        if has_progress || self.is_loading() || self.peers.values().any(|peer| self.can_help(peer, &version))
-        {
+        let Some(name) = self.diverged(peers).next() else { return };
+        if has_progress || cx.replica.is_loading() || self.has_other_source(&version, peers) {
             return;
         }
-        let absent = others.iter().find(|other| !self.peer(**other).is_some_and(Peer::is_linked));
-        if let Some(absent) = absent {
+        if let Some(absent) = others.iter().find(|other| !peers.is_linked(**other)) {
             let text = format!(
                 "this site and {name} each lack changes that the other's log no longer has: start {absent}, which may have \
                  them, or forget it to merge the snapshots"
             );
-            out.push(Effect::LinkState(name, text.into()));
+            cx.show(name, text);
         } else {
-            self.snapshots.needs_merge = since.or(Some(now.steady));
+            self.needs_merge = since.or(Some(cx.now.steady));
         }
     }
 
-    /// Returns true if a peer's WAL or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
-    fn can_help(&self, peer: &Peer, version: &VersionVector) -> bool {
-        let mut changes = self.peers.values().filter_map(Peer::refused).flat_map(|one| one.target.iter());
-        let has_more = |(incarnation, last): (_, u64)| {
-            last.min(peer.reported().of(incarnation)) > version.of(incarnation)
-        };
-        peer.is_linked() && !peer.is_diverged() && (peer.arrived == 0 || changes.any(has_more))
-    }
-
-    /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
-    /// have to be merged again.
-    fn merge_partner(&self, now: Now) -> Option<NodeName> {
-        self.snapshots.needs_merge.filter(|since| now.steady >= since + MERGE_DELAY)?;
-        let goes_first = |(name, peer): (NodeName, &Peer)| {
-            peer.divergence().is_merging || name > self.name() && peer.divergence().needs_merge
-        };
-        let partner = self.peers().find(|(_, peer)| peer.is_diverged() && peer.divergence().needs_merge);
-        partner.filter(|_| !self.peers().any(goes_first)).map(|(name, _)| name)
-    }
-
-    /// Returns false if a peer's next snapshot would only be refused again.
-    pub(crate) fn may_ask_for_snapshot(&self, name: NodeName, now: Now) -> bool {
-        !self.peer(name).is_some_and(Peer::is_diverged) || self.merge_partner(now) == Some(name)
-    }
-
-    /// Tells a peer the state of this site, unless there is nothing to tell.
-    pub(crate) fn send_divergence(&self, name: NodeName, now: Now, out: &mut Vec<Effect>) {
-        let Some(peer) = self.peer(name) else { return };
-        let (needs_merge, is_merging) = (self.snapshots.needs_merge.is_some(), self.snapshots.is_merging);
-        let wants_snapshot =
-            peer.refused().is_some() && !self.is_receiving_snapshot() && self.may_ask_for_snapshot(name, now);
-        if (needs_merge || is_merging || wants_snapshot) && self.merges_with(name) {
-            let state = Divergence { sent: now.steady, needs_merge, is_merging, wants_snapshot };
-            out.push(Effect::Send(name, Message::Diverged(state).encode()));
-        }
-    }
-
-    pub(crate) fn hear_divergence(&mut self, name: NodeName, state: Divergence) {
-        let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.rejoin.theirs.sent <= state.sent)
-        else {
+    /// Receives the state of a peer.
+    pub(crate) fn receive(&mut self, name: NodeName, state: Divergence, peers: &mut Peers) {
+        let Some(link) = self.links.get_mut(&name).filter(|link| link.theirs.sent <= state.sent) else {
             return;
         };
-        peer.rejoin.theirs = state;
-        if state.wants_snapshot && matches!(peer.sending, Sending::Nothing) {
+        link.theirs = state;
+        if let Some(peer) = peers.get_mut(name).filter(|peer| state.wants_snapshot && !peer.gets_snapshot()) {
             peer.forget_snapshot();
         }
     }
 
-    /// Merges the content that was set aside, if there is any. Returns false if that fails, and nothing may be saved.
-    pub(super) fn merge_own_content(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) -> bool {
-        let Some(own) = self.snapshots.unmerged.take() else { return true };
-        self.commit(wal, now);
-        if self.store.merge(own).is_err() {
-            self.snapshots.next = u64::MAX;
-            let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
-            out.push(Effect::LinkState(self.name(), problem.into()));
-            return false;
+    /// Sends a peer the state of this site, unless there is nothing to report. `is_receiving` is true while a snapshot arrives.
+    pub(crate) fn send(&self, name: NodeName, is_receiving: bool, peers: &Peers, cx: &mut Cx<'_>) {
+        let has_refused = self.refusals(peers).any(|(other, _)| other == name);
+        let state = Divergence {
+            sent: cx.now.steady,
+            needs_merge: self.needs_merge.is_some(),
+            is_merging: self.is_merging,
+            wants_snapshot: has_refused && !is_receiving && self.may_request_snapshot(name, peers, cx),
+        };
+        if (state.needs_merge || state.is_merging || state.wants_snapshot) && can_merge(name, peers, cx) {
+            cx.send(name, &Message::Diverged(state));
         }
-        for frame in self.waiting.retry(&mut self.store) {
-            wal.append(frame, now.steady);
-        }
-        // Every site needs the merged snapshot, whatever it has received before.
-        self.peers.values_mut().for_each(Peer::hasten_snapshot);
-        true
     }
+
+    /// Returns false if a peer's next snapshot would only be refused again.
+    pub(crate) fn may_request_snapshot(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
+        self.diverged(peers).all(|other| other != name) || self.merge_partner(peers, cx) == Some(name)
+    }
+
+    /// Returns the refused snapshots of linked sites.
+    fn refusals<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = (NodeName, &'a Refused)> {
+        let refusals = self.links.iter().filter_map(|(name, link)| Some((*name, link.refused.as_ref()?)));
+        refusals.filter(|(name, _)| peers.is_linked(*name))
+    }
+
+    /// Returns the linked sites of which neither the WAL nor the snapshot has what this site needs.
+    fn diverged<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = NodeName> {
+        self.refusals(peers).filter(|(_, refused)| refused.ours.is_some()).map(|(name, _)| name)
+    }
+
+    /// Returns true if a peer's WAL or snapshot may still supply a change of a refused snapshot. `version` is that of this site.
+    fn has_other_source(&self, version: &VersionVector, peers: &Peers) -> bool {
+        peers.linked().filter(|(name, _)| self.diverged(peers).all(|other| other != *name)).any(
+            |(_, peer)| {
+                let mut changes = self.refusals(peers).flat_map(|(_, refused)| refused.target.iter());
+                let has_more =
+                    |(author, last): (_, u64)| last.min(peer.reported().of(author)) > version.of(author);
+                peer.arrived() == 0 || changes.any(has_more)
+            },
+        )
+    }
+
+    /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the results of two merges would
+    /// have to be merged again.
+    fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
+        self.needs_merge.filter(|since| cx.now.steady >= since + MERGE_DELAY)?;
+        let state = |name| self.state_of(name, peers).unwrap_or_default();
+        let goes_first =
+            |name: &NodeName| state(*name).is_merging || *name > cx.name() && state(*name).needs_merge;
+        self.diverged(peers)
+            .find(|name| state(*name).needs_merge)
+            .filter(|_| !self.links.keys().any(goes_first))
+    }
+
+    /// Returns the state of a linked site, unless it is outdated.
+    fn state_of(&self, name: NodeName, peers: &Peers) -> Option<Divergence> {
+        let theirs = self.links.get(&name)?.theirs;
+        (peers.get_linked(name)?.arrived() <= theirs.sent.saturating_add(DIVERGENCE_TTL)).then_some(theirs)
+    }
+}
+
+/// Returns true if this site and a peer can agree on a merge.
+fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
+    let common = peers.get(name).map_or(0, Peer::reads).min(cx.replica.settings.format);
+    common >= MERGES && !cx.replica.uses_shared_log()
 }
 
 #[cfg(test)]

@@ -6,7 +6,8 @@ use quipu_store::Reply;
 
 use super::site;
 use crate::shared_log::{EngineReply, EngineRequest, StoredMessage};
-use crate::{Effect, Input, MemoryWal, Now, Site, SnapshotStep};
+use crate::testing::Host;
+use crate::{Effect, Input, SnapshotStep};
 
 #[derive(Default)]
 struct World {
@@ -20,12 +21,11 @@ struct World {
 }
 
 struct Node {
-    site: Site,
-    wal: MemoryWal,
-    asks: VecDeque<EngineRequest>,
+    site: Host,
+    requests: VecDeque<EngineRequest>,
     parts: VecDeque<Vec<u8>>,
     is_down: bool,
-    told: String,
+    state: String,
 }
 
 impl World {
@@ -40,14 +40,19 @@ impl World {
     }
 
     fn add(&mut self, name: &str) -> usize {
-        let (site, wal, asks, parts) =
-            (site(name, 0), MemoryWal::default(), VecDeque::new(), VecDeque::new());
-        self.nodes.push(Node { site, wal, asks, parts, is_down: false, told: String::new() });
+        let site = site(name, 0);
+        self.nodes.push(Node {
+            site,
+            requests: VecDeque::new(),
+            parts: VecDeque::new(),
+            is_down: false,
+            state: String::new(),
+        });
         self.nodes.len() - 1
     }
 
     fn call(&mut self, at: usize, line: &str) -> Reply {
-        self.nodes[at].site.call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+        self.nodes[at].site.call(line)
     }
 
     fn run(&mut self, seconds: u64) {
@@ -67,26 +72,20 @@ impl World {
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
-        let (node, mut out) = (&mut self.nodes[at], Vec::new());
-        node.site.step(input, &mut node.wal, Now { wall: self.now, steady: self.now }, &mut out);
-        for effect in out {
+        for effect in self.nodes[at].site.at(self.now).step_and_save(input) {
             match effect {
                 Effect::SharedLog(EngineRequest::Begin) => {
-                    self.nodes[at].asks = [EngineRequest::Begin].into()
+                    self.nodes[at].requests = [EngineRequest::Begin].into()
                 }
-                Effect::SharedLog(ask) => self.nodes[at].asks.push_back(ask),
-                Effect::Snapshot(SnapshotStep::Part(_)) => self.step(at, Input::SnapshotRoom),
-                Effect::Snapshot(SnapshotStep::End(position)) => {
-                    self.step(at, Input::SnapshotSaved(position, Some(1)))
-                }
-                Effect::LinkState(_, text) => self.nodes[at].told = text.into_owned(),
+                Effect::SharedLog(request) => self.nodes[at].requests.push_back(request),
+                Effect::LinkState(_, text) => self.nodes[at].state = text.into_owned(),
                 _ => {}
             }
         }
     }
 
     fn fail(&mut self, at: usize) {
-        self.nodes[at].asks.clear();
+        self.nodes[at].requests.clear();
         self.step(at, Input::SharedLog(EngineReply::Failed));
     }
 
@@ -97,17 +96,18 @@ impl World {
 
     /// Answers one request of a site. Returns false if none can be answered.
     fn answer(&mut self, at: usize) -> bool {
-        let (node, messages) = (&mut self.nodes[at], &mut self.messages);
+        let node = &mut self.nodes[at];
+        let messages = &mut self.messages;
         let next = |after: u64| messages.iter().find(|stored| stored.position > after).cloned();
-        let is_ready =
-            |ask: &EngineRequest| !matches!(ask, EngineRequest::Read(after) if next(*after).is_none());
-        let Some(ask) = node.asks.iter().position(is_ready).and_then(|at| node.asks.remove(at)) else {
+        let is_ready = |request: &EngineRequest| !matches!(request, EngineRequest::Read(after) if next(*after).is_none());
+        let Some(request) = node.requests.iter().position(is_ready).and_then(|at| node.requests.remove(at))
+        else {
             return false;
         };
         let site = node.site.name();
         let own = messages.iter().rfind(|stored| stored.site == site).map_or(0, |stored| stored.position);
         let (stored, part): (Vec<StoredMessage>, _);
-        let told = match ask {
+        let reply = match request {
             EngineRequest::Begin => {
                 let first = messages.first().map_or(self.last + 1, |stored| stored.position);
                 EngineReply::Began { first, last: self.last, own }
@@ -125,7 +125,7 @@ impl World {
                 EngineReply::Read(&stored)
             }
             EngineRequest::Load | EngineRequest::LoadMore => {
-                if ask == EngineRequest::Load {
+                if request == EngineRequest::Load {
                     node.parts = self.snapshot.clone().unwrap_or_default().into();
                 }
                 part = node.parts.pop_front();
@@ -140,16 +140,16 @@ impl World {
                 EngineReply::Saved
             }
         };
-        if matches!(told, EngineReply::Failed) {
+        if matches!(reply, EngineReply::Failed) {
             self.fail(at);
         } else {
-            self.step(at, Input::SharedLog(told));
+            self.step(at, Input::SharedLog(reply));
         }
         true
     }
 
     fn write_snapshot(&mut self, at: usize) {
-        self.nodes[at].site.shared_log.as_mut().unwrap().must_save = true;
+        self.nodes[at].site.shared_log.as_mut().unwrap().saver.require();
         self.run(1);
     }
 
@@ -172,11 +172,11 @@ fn a_new_site_waits_until_a_snapshot_covers_removed_messages() {
         let tokyo = world.add("tokyo");
         world.run(10);
         assert!(world.nodes[tokyo].site.is_loading(), "{has_snapshot} {is_prefix}");
-        assert!(world.nodes[tokyo].told.contains("has lost messages"));
+        assert!(world.nodes[tokyo].state.contains("has lost messages"));
         world.step(0, Input::SharedLog(EngineReply::Removed(removed)));
         world.run(5);
         assert!(world.has(tokyo, "k"), "{has_snapshot} {is_prefix}");
-        assert!(world.nodes.iter().all(|node| node.told == crate::IN_SYNC));
+        assert!(world.nodes.iter().all(|node| node.state == crate::IN_SYNC));
     }
 }
 
@@ -201,7 +201,7 @@ fn after_first_part() -> World {
     let mut world = World::with(&["paris", "tokyo"]);
     world.call(0, &format!("SET k {}", "x".repeat(1 << 20)));
     world.tick();
-    while world.nodes[1].site.shared_log.as_ref().unwrap().parts.is_empty() {
+    while world.nodes[1].site.shared_log.as_ref().unwrap().incoming.is_empty() {
         assert!(world.answer(1) || world.answer(0));
     }
     world

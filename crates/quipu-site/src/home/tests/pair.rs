@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::ReplicaId;
-use quipu_store::{FORMAT, RESERVED, Replies, Reply, Store, play};
-use serde_bytes::ByteBuf;
+use quipu_store::{FORMAT, Replies, Reply, play};
 
-use crate::snapshot::tests::site;
-use crate::{CausalBuffer, Effect, Input, MemoryWal, Now, Opened, Outcome, Settings, Site, Task};
+use crate::testing::{Host, store, task};
+use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
 pub(super) const PARIS: usize = 0;
 pub(super) const TOKYO: usize = 1;
 
 pub(super) struct Pair {
-    pub(super) sites: [Site; 2],
-    pub(super) wals: [MemoryWal; 2],
+    pub(super) sites: [Host; 2],
     pub(super) now: Now,
     /// The replies that have not been taken, by site and request.
     pub(super) answers: BTreeMap<(usize, u64), String>,
@@ -28,19 +25,13 @@ impl Pair {
     }
 
     pub(super) fn with_format(format: u8) -> Self {
-        let mut sites = ["paris", "tokyo"].map(|name| {
-            let store = Store::new(ReplicaId::new(name.into(), 1), 7);
-            let settings = Settings { format, ..site(name).settings };
-            Site::open(Opened { store, waiting: CausalBuffer::default(), last_snapshot: 0 }, settings, 7)
-        });
-        let hellos = [TOKYO, PARIS].map(|at| sites[at].hello(0, Vec::new()));
-        for (site, hello) in sites.iter_mut().zip(&hellos) {
-            assert_eq!(site.link(hello), Ok(true));
-            site.store
-                .execute(&[b"HSET", RESERVED, hello.site.as_bytes(), b"there"], &mut Replies::default());
-        }
+        let [mut paris, mut tokyo] = ["paris", "tokyo"]
+            .map(|name| Host::open(store(name, 1), Settings { format, ..Settings::new(name) }, 7));
+        paris.connect(&mut tokyo);
+        paris.add_member("tokyo");
+        tokyo.add_member("paris");
         let now = Now { wall: 10_000, steady: 10_000 };
-        let mut pair = Self { sites, wals: Default::default(), now, answers: BTreeMap::new(), traffic: 0 };
+        let mut pair = Self { sites: [paris, tokyo], now, answers: BTreeMap::new(), traffic: 0 };
         pair.pass(300);
         pair.sites[PARIS].store.set_home(b"", "paris", true);
         pair.pass(300);
@@ -53,14 +44,14 @@ impl Pair {
     }
 
     pub(super) fn call_in(&mut self, at: usize, database: usize, line: &str) -> String {
-        let (mut replies, mut out) = (Replies::default(), Vec::new());
-        let site = &mut self.sites[at];
-        site.store.select(database).unwrap();
-        site.store.execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
-        site.store.select_all();
-        site.serve_waiting(&mut self.wals[at], self.now, &mut out);
+        let host = &mut self.sites[at];
+        host.store.select(database).unwrap();
+        let reply = host.call(line);
+        host.store.select_all();
+        let mut out = Vec::new();
+        host.site.serve_waiting(&mut host.wal, self.now, &mut out);
         self.carry_out(at, out);
-        shown(&replies.take())
+        shown(&[reply])
     }
 
     /// Sends a task of tokyo to the home.
@@ -117,8 +108,8 @@ impl Pair {
     }
 
     pub(super) fn step(&mut self, at: usize, input: Input<'_>) -> Vec<Vec<u8>> {
-        let mut out = Vec::new();
-        self.sites[at].step(input, &mut self.wals[at], self.now, &mut out);
+        self.sites[at].now = self.now;
+        let out = self.sites[at].step(input);
         self.carry_out(at, out)
     }
 
@@ -140,12 +131,6 @@ impl Pair {
         }
         messages
     }
-}
-
-/// Returns the task of one command.
-pub(super) fn task(line: &str) -> Task {
-    let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
-    Task { key: args[1].clone(), commands: vec![args], ..Task::default() }
 }
 
 /// Returns the task of a transaction without watched keys.

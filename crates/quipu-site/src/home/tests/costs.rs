@@ -1,7 +1,7 @@
 //! Blocked clients cost nothing while they wait.
 
-use super::WORK;
-use super::pair::{PARIS, Pair, TOKYO, task};
+use super::pair::{PARIS, Pair, TOKYO};
+use crate::testing::{WORK, task};
 
 /// Returns the work and the traffic of some commands and half a minute, beside blocked clients at both sites.
 fn cost_beside(clients: usize) -> (u64, usize) {

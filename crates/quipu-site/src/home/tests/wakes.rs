@@ -1,6 +1,7 @@
 //! Every way in which a key gets an element wakes its clients.
 
-use super::pair::{PARIS, Pair, TOKYO, task, transaction};
+use super::pair::{PARIS, Pair, TOKYO, transaction};
+use crate::testing::task;
 
 #[test]
 fn each_command_that_fills_a_key_wakes_a_client_at_any_site() {
@@ -65,11 +66,10 @@ fn a_forwarded_push_serves_a_blocked_client_before_the_next_request() {
 fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     let mut pair = Pair::new();
     let [reader, worker] = ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
-    pair.sites[PARIS].readiness.is_ready = false;
+    pair.sites[PARIS].note_behind();
     pair.call(PARIS, "XADD s 1-0 a b");
     pair.call(PARIS, "RPUSH jobs a");
     assert!(pair.answer(PARIS, reader).is_some() && pair.answers.is_empty());
-    pair.sites[PARIS].readiness.is_ready = true;
     pair.step(PARIS, crate::Input::Tick);
     assert_eq!(pair.answer(PARIS, worker).as_deref(), Some("[jobs a]"));
 }

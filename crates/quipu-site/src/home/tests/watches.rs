@@ -4,7 +4,7 @@ use quipu_store::HOMES;
 use serde_bytes::ByteBuf;
 
 use super::pair::{PARIS, Pair, TOKYO, transaction};
-use crate::home::requests::is_digest;
+use crate::home::watch::is_digest;
 use crate::{Input, Task};
 
 /// Returns two sites with a large hash under `k`.

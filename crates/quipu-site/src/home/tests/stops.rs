@@ -1,6 +1,7 @@
 //! A site that stops loses no element.
 
-use super::pair::{PARIS, Pair, TOKYO, task};
+use super::pair::{PARIS, Pair, TOKYO};
+use crate::testing::task;
 
 #[test]
 fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {

@@ -1,28 +1,18 @@
-//! A home that starts with less than other sites have.
+//! A home that starts with less than other sites have, and homes that are handed over.
 
-use std::num::NonZeroU64;
-
-use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_store::{FORMAT, Frame, RESERVED, Replies, Store};
 use serde_bytes::Bytes;
 
-use crate::{CausalBuffer, HomeState, Input, MemoryWal, Message, Now, Opened, Settings, Site};
-
-/// A site, its WAL and its clock.
-struct Running(Site, MemoryWal, u64);
+use crate::testing::{self, Host, write};
+use crate::{Hello, HomeState, Input, Message, Now, Settings};
 
 fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), 7);
+    let mut store = testing::store(name, incarnation);
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
     }
     store.write_format(FORMAT);
     store
-}
-
-fn write(store: &mut Store) -> Vec<Frame> {
-    store.execute(&[b"INCR", b"n"], &mut Replies::default());
-    store.take_frames().collect()
 }
 
 /// Returns a backup of paris, the home of a cluster with these other members, and what paris wrote later.
@@ -32,63 +22,37 @@ fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
         paris.execute(&[b"HSET", RESERVED, name.as_bytes(), value.as_bytes()], &mut Replies::default());
     }
     paris.set_home(b"", "paris", false);
-    (write(&mut paris), write(&mut paris))
+    (write(&mut paris, "INCR n"), write(&mut paris, "INCR n"))
 }
 
-impl Running {
+impl Host {
     fn start(name: &str, frames: &[Frame], peers: &[&str], is_behind: bool) -> Self {
-        let settings = Settings {
-            address: name.to_owned(),
-            peers: peers.iter().map(ToString::to_string).collect(),
-            cluster: Some(NonZeroU64::MIN),
-            snapshot_after: u64::MAX,
-            snapshot_every: 0,
-            chunk: 100,
-            format: FORMAT,
-        };
-        let opened =
-            Opened { store: store(name, 2, frames), waiting: CausalBuffer::default(), last_snapshot: 0 };
-        let mut running = Self(Site::open(opened, settings, 7), MemoryWal::default(), 1000);
+        let settings =
+            Settings { peers: peers.iter().map(ToString::to_string).collect(), ..Settings::new(name) };
+        let mut host = Self::open(store(name, 2, frames), settings, 7);
         if is_behind {
-            running.0.note_behind();
+            host.note_behind();
         }
-        running.decides_after(0);
-        running
-    }
-
-    fn step(&mut self, input: Input<'_>) {
-        self.0.step(input, &mut self.1, Now { wall: self.2, steady: self.2 }, &mut Vec::new());
+        host.decides_after(1000);
+        host
     }
 
     fn decides_after(&mut self, millis: u64) -> bool {
-        self.2 += millis;
-        self.step(Input::Tick);
-        self.0.is_here(&self.0.place_of(b"k", true, true))
+        self.at(self.now.wall + millis).step(Input::Tick);
+        self.is_here(&self.place_of(b"k", true, true))
     }
 
     /// Links a site, unless it is linked, and receives its heartbeat.
-    fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector) {
-        let mut hello = self.0.hello(0, Vec::new());
-        (hello.site, hello.incarnation) = (incarnation.node.to_string(), incarnation);
-        self.0.link(&hello).unwrap();
-        let version = wire::encode(version);
-        let heartbeat = Message::Heartbeat {
-            incarnation,
-            version: Bytes::new(&version),
-            time: self.2,
-            sent: self.2,
-            arrived: 0,
-        };
-        self.step(Input::Received(incarnation.node, &heartbeat.encode()));
-    }
-
     fn hear_of(&mut self, other: &Store) {
-        self.hear(other.id(), &other.version());
+        let hello =
+            Hello { site: other.id().node.to_string(), incarnation: other.id(), ..self.hello(0, Vec::new()) };
+        self.link(&hello).unwrap();
+        self.hear(other.id(), &other.version(), self.now.wall);
     }
 
-    fn receive(&mut self, frames: &[Frame]) {
+    fn receive_frames(&mut self, frames: &[Frame]) {
         for frame in frames {
-            self.step(Input::Received("tokyo".into(), &Message::Frame(Bytes::new(&frame.bytes)).encode()));
+            self.receive("tokyo", &[Message::Frame(Bytes::new(&frame.bytes)).encode()]);
         }
     }
 }
@@ -97,47 +61,47 @@ impl Running {
 fn a_home_waits_for_a_linked_site_however_long_that_takes() {
     let (backup, later) = history(&["tokyo"]);
     let mut tokyo = store("tokyo", 1, &[backup.clone(), later.clone()].concat());
-    let mut paris = Running::start("paris", &backup, &[], false);
+    let mut paris = Host::start("paris", &backup, &[], false);
     paris.hear_of(&tokyo);
     assert!(!paris.decides_after(3_600_000));
     let state = HomeState::CatchingUp { linked: vec!["tokyo".into()], absent: Vec::new() };
-    assert_eq!(paris.0.home_states()["paris"], state);
+    assert_eq!(paris.home_states()["paris"], state);
     // The end of the link changes nothing.
     paris.step(Input::Unlinked("tokyo".into()));
     assert!(!paris.decides_after(3_600_000));
     // Newer writes of the other site do not hold the home up.
-    write(&mut tokyo);
+    write(&mut tokyo, "INCR n");
     paris.hear_of(&tokyo);
-    paris.receive(&later);
+    paris.receive_frames(&later);
     assert!(paris.decides_after(0));
 }
 
 #[test]
 fn a_home_stops_deciding_when_a_site_with_its_lost_changes_links_late() {
     let (backup, later) = history(&["tokyo", "oslo"]);
-    let mut paris = Running::start("paris", &backup, &[], false);
+    let mut paris = Host::start("paris", &backup, &[], false);
     paris.hear_of(&store("oslo", 1, &backup));
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
     paris.hear_of(&store("tokyo", 1, &[backup, later.clone()].concat()));
-    assert!(paris.0.may_forward() && !paris.decides_after(60_000));
-    paris.receive(&later);
+    assert!(paris.may_forward() && !paris.decides_after(60_000));
+    paris.receive_frames(&later);
     assert!(paris.decides_after(0));
 }
 
 #[test]
 fn a_restored_home_waits_for_every_member_or_for_its_operator() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let cures: [fn(&mut Running, &[Frame]); 3] = [
+    let cures: [fn(&mut Host, &[Frame]); 3] = [
         |paris, backup| paris.hear_of(&store("tokyo", 1, backup)),
-        |paris, _| assert_eq!(paris.0.forget("tokyo"), Ok(true)),
-        |paris, _| paris.0.store.set_home(b"", "paris", true),
+        |paris, _| assert_eq!(paris.forget("tokyo"), Ok(true)),
+        |paris, _| paris.store.set_home(b"", "paris", true),
     ];
     for cure in cures {
-        let mut paris = Running::start("paris", &backup, &[], true);
+        let mut paris = Host::start("paris", &backup, &[], true);
         paris.hear_of(&store("oslo", 1, &backup));
-        assert!(!paris.decides_after(3_600_000) && paris.0.is_behind());
+        assert!(!paris.decides_after(3_600_000) && paris.is_behind());
         cure(&mut paris, &backup);
-        assert!(paris.decides_after(0) && !paris.0.is_behind());
+        assert!(paris.decides_after(0) && !paris.is_behind());
     }
 }
 
@@ -145,7 +109,7 @@ fn a_restored_home_waits_for_every_member_or_for_its_operator() {
 #[test]
 fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let mut paris = Running::start("paris", &backup, &[], true);
+    let mut paris = Host::start("paris", &backup, &[], true);
     paris.hear_of(&store("oslo", 1, &backup));
     paris.step(Input::Unlinked("oslo".into()));
     paris.hear_of(&store("tokyo", 1, &backup));
@@ -157,38 +121,70 @@ fn a_restored_home_does_not_rely_on_the_heartbeat_of_an_ended_link() {
 #[test]
 fn a_backup_from_before_other_sites_joined_waits_for_them() {
     let (backup, later) = history(&[]);
-    let mut paris = Running::start("paris", &backup, &["tokyo"], true);
+    let mut paris = Host::start("paris", &backup, &["tokyo"], true);
     assert!(!paris.decides_after(60_000));
     paris.hear_of(&store("tokyo", 1, &[backup.clone(), later.clone()].concat()));
-    paris.receive(&later);
+    paris.receive_frames(&later);
     assert!(paris.decides_after(0));
     // Without an address, the others have time to link.
-    let mut paris = Running::start("paris", &backup, &[], true);
+    let mut paris = Host::start("paris", &backup, &[], true);
     assert!(!paris.decides_after(1000) && paris.decides_after(1000));
 }
 
 #[test]
 fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let (mut paris, mut tokyo) = (store("paris", 3, &backup), Running::start("tokyo", &backup, &[], true));
+    let (mut paris, mut tokyo) = (store("paris", 3, &backup), Host::start("tokyo", &backup, &[], true));
     tokyo.hear_of(&paris);
     assert!(!tokyo.decides_after(0));
-    paris.set_time(tokyo.2);
+    paris.set_time(tokyo.now.wall);
     paris.set_home(b"", "tokyo", false);
-    tokyo.receive(&paris.take_frames().collect::<Vec<_>>());
+    tokyo.receive_frames(&paris.take_frames().collect::<Vec<_>>());
     assert!(tokyo.decides_after(0));
 }
 
 #[test]
 fn a_home_by_force_first_gets_what_linked_sites_have_of_the_old_one() {
     let (backup, later) = history(&["tokyo", "oslo"]);
-    let mut oslo = Running::start("oslo", &backup, &[], false);
+    let mut oslo = Host::start("oslo", &backup, &[], false);
     oslo.decides_after(5000);
     let mut tokyo = store("tokyo", 1, &[backup, later.clone()].concat());
-    write(&mut tokyo);
+    write(&mut tokyo, "INCR n");
     oslo.hear_of(&tokyo);
-    oslo.0.store.set_home(b"", "oslo", true);
-    assert!(oslo.0.may_forward() && !oslo.0.decides() && !oslo.decides_after(60_000));
-    oslo.receive(&later);
+    oslo.store.set_home(b"", "oslo", true);
+    assert!(oslo.may_forward() && !oslo.decides() && !oslo.decides_after(60_000));
+    oslo.receive_frames(&later);
     assert!(oslo.decides_after(0));
+}
+
+/// Lets two linked sites exchange what they know.
+fn exchange(paris: &mut Host, tokyo: &mut Host) {
+    for _ in 0..2 {
+        paris.tick_towards(tokyo);
+        tokyo.tick_towards(paris);
+    }
+}
+
+#[test]
+fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
+    // The clock of tokyo is ahead, so it has to wait before it decides.
+    let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)]
+        .map(|(name, wall)| Host { now: Now { wall, steady: 10_000 }, ..Host::new(name) });
+    paris.connect(&mut tokyo);
+    exchange(&mut paris, &mut tokyo);
+    paris.store.set_home(b"", "tokyo", false);
+    exchange(&mut paris, &mut tokyo);
+    assert!(tokyo.homes.readiness.follows && !tokyo.store.has_other_homes());
+    assert_eq!(tokyo.site.hand_over(tokyo.now), Some("paris".into()));
+    exchange(&mut paris, &mut tokyo);
+    assert!(paris.decides() && !paris.store.has_other_homes() && tokyo.store.has_other_homes());
+    assert_eq!(paris.store.lag(), 0);
+}
+
+#[test]
+fn a_home_that_was_handed_over_before_a_start_does_not_change_the_clock() {
+    let mut paris = Host::new("paris");
+    paris.at(10_000).store.pass_home(b"", "paris", 10_000);
+    paris.at(60_000).step(Input::Tick);
+    assert_eq!((paris.store.lag(), paris.store.handed_over()), (0, None));
 }

@@ -1,14 +1,15 @@
 //! Replies, requests and results have limits in bytes.
 
-use super::pair::{PARIS, Pair, TOKYO, task, transaction};
+use super::pair::{PARIS, Pair, TOKYO, transaction};
 use crate::Task;
+use crate::testing::task;
 
 /// Returns two sites with limits of 10 kB, and a string of 4 kB under `k`.
 fn limited() -> Pair {
     let mut pair = Pair::new();
     for site in &mut pair.sites {
-        site.requests.limits =
-            crate::home::requests::Limits { open: 10_000, reply: 10_000, unconfirmed: 10_000 };
+        site.homes.limits = crate::home::Limits { open: 10_000, unconfirmed: 10_000 };
+        site.limit_replies(10_000);
     }
     pair.call(PARIS, &format!("SET k {}", "x".repeat(4000)));
     pair.pass(200);
@@ -43,7 +44,7 @@ fn an_element_is_either_in_the_reply_or_still_there() {
 #[test]
 fn a_site_gets_further_results_once_it_has_confirmed_the_earlier_ones() {
     let mut pair = limited();
-    pair.sites.iter_mut().for_each(|site| site.requests.limits.open = usize::MAX);
+    pair.sites.iter_mut().for_each(|site| site.homes.limits.open = usize::MAX);
     pair.call(PARIS, "QUIPU.HOME s paris");
     pair.exchange();
     let line = "XREAD BLOCK 0 STREAMS s $";

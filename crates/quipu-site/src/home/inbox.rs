@@ -1,0 +1,111 @@
+//! The requests that a home has received from one site, and the results that this site has not confirmed.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quipu_crdt::{ReplicaId, VersionVector};
+use quipu_store::Store;
+
+use super::RequestId;
+use crate::protocol::Task;
+
+/// The requests and results of one site.
+#[derive(Default)]
+pub(super) struct Inbox {
+    /// The incarnation that has asked.
+    incarnation: Option<ReplicaId>,
+    /// The requests that have not run yet, by serial number.
+    requests: BTreeMap<u64, Received>,
+    /// Their serial numbers in the order of arrival. Later ones need at least the same version.
+    order: VecDeque<u64>,
+    /// Their size in bytes.
+    bytes: usize,
+    /// The size of the results that are not in the WAL yet.
+    uncommitted: usize,
+    /// The size of the results in the WAL, by the position after them.
+    committed: VecDeque<(u64, usize)>,
+    /// The sum of both.
+    unconfirmed: usize,
+}
+
+/// A request of another site.
+pub(super) struct Received {
+    /// The changes that the asking site had.
+    pub(super) version: Arc<VersionVector>,
+    /// The position before which it had this site's WAL.
+    pub(super) known: u64,
+    /// The asking incarnation has the results of all its requests before this serial number.
+    pub(super) before: u64,
+    pub(super) task: Task,
+}
+
+impl Inbox {
+    /// Notes the incarnation that asks. Returns true if it is another one than before.
+    pub(super) fn set_incarnation(&mut self, incarnation: ReplicaId) -> bool {
+        self.incarnation.replace(incarnation) != Some(incarnation)
+    }
+
+    pub(super) fn add(&mut self, serial: u64, request: Received) {
+        if let Some(earlier) = self.requests.get_mut(&serial) {
+            // A repeated request needs no more than the first one.
+            if !earlier.task.commands.is_empty() {
+                self.bytes = self.bytes + request.task.size() - earlier.task.size();
+                earlier.task = request.task;
+            }
+        } else {
+            self.bytes += request.task.size();
+            self.order.push_back(serial);
+            self.requests.insert(serial, request);
+        }
+    }
+
+    /// Takes the oldest request, if the store has its version.
+    pub(super) fn pop(&mut self, store: &Store) -> Option<(RequestId, Received)> {
+        let can_run =
+            |serial: &mut u64| self.requests.get(serial).is_some_and(|next| store.knows(&next.version));
+        let serial = self.order.pop_front_if(can_run)?;
+        let request = self.requests.remove(&serial)?;
+        self.bytes -= request.task.size();
+        Some(((self.incarnation?, serial), request))
+    }
+
+    /// Drops the requests. Their site sends them again.
+    pub(super) fn clear(&mut self) {
+        self.requests.clear();
+        self.order = VecDeque::new();
+        self.bytes = 0;
+    }
+
+    pub(super) const fn note_result(&mut self, reply: &[u8]) {
+        let bytes = reply.len() + size_of::<(ReplicaId, u64, u64)>();
+        self.uncommitted += bytes;
+        self.unconfirmed += bytes;
+    }
+
+    /// Notes that all results are in the WAL before this position.
+    pub(super) fn note_commit(&mut self, end: u64) {
+        if self.has_uncommitted() {
+            self.committed.push_back((end, std::mem::take(&mut self.uncommitted)));
+        }
+    }
+
+    /// Returns the size of the results that a site with the WAL before `known` has not confirmed.
+    pub(super) fn unconfirmed(&mut self, known: u64) -> usize {
+        while let Some((_, bytes)) = self.committed.pop_front_if(|(end, _)| *end <= known) {
+            self.unconfirmed -= bytes;
+        }
+        self.unconfirmed
+    }
+
+    pub(super) const fn has_uncommitted(&self) -> bool {
+        self.uncommitted > 0
+    }
+
+    pub(super) fn has_requests(&self) -> bool {
+        !self.order.is_empty()
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}

@@ -1,0 +1,62 @@
+//! Requests that a stop could not drain, because their home was unreachable.
+//!
+//! The host saves them, and the next incarnation puts back what the home has taken for their clients. It looks only at frames that arrive
+//! after its start, so a list that is read twice puts nothing back twice.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::{NodeName, ReplicaId};
+use quipu_store::{FORMAT, results_of};
+
+use super::executor::put_back;
+use super::requests::Requests;
+use crate::protocol::Task;
+use crate::replica::{Cx, members};
+use crate::replication::Peers;
+use crate::wal;
+
+/// The requests of earlier incarnations whose results may still arrive.
+#[derive(Default)]
+pub(crate) struct Orphans {
+    /// The tasks by home, and by incarnation and serial number.
+    requests: BTreeMap<String, BTreeMap<(ReplicaId, u64), Task>>,
+    /// The position in the WAL up to which results were looked for.
+    position: u64,
+}
+
+impl Orphans {
+    /// Encodes these requests and the open ones of this incarnation that were sent. Returns `None` if there are none.
+    pub(crate) fn save(&self, open: &Requests, incarnation: ReplicaId) -> Option<Vec<u8>> {
+        let mut all = self.requests.clone();
+        for (home, serial, task) in open.sent().filter(|(.., task)| task.can_put_back()) {
+            all.entry(home.to_string()).or_default().insert((incarnation, serial), task.clone());
+        }
+        let bytes =
+            postcard::to_extend(&all, vec![FORMAT]).expect("a task has no part that cannot be encoded");
+        (!all.is_empty()).then_some(bytes)
+    }
+
+    /// Decodes saved requests, whose results can come after this position of the WAL. Returns false if the bytes are damaged.
+    pub(crate) fn adopt(&mut self, bytes: &[u8], position: u64) -> bool {
+        let [..=FORMAT, bytes @ ..] = bytes else { return false };
+        postcard::from_bytes(bytes).map(|requests| *self = Self { requests, position }).is_ok()
+    }
+
+    /// Puts back the elements in new results of these requests.
+    pub(super) fn settle(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if self.requests.is_empty() || cx.replica.is_loading() {
+            return;
+        }
+        self.position = wal::scan(cx.wal, self.position, |frame| {
+            for (id, reply) in results_of(&frame.bytes) {
+                if let Some(task) = self.requests.values_mut().find_map(|tasks| tasks.remove(&id)) {
+                    put_back(&task, reply, cx.store);
+                }
+            }
+        });
+        // A home forgets the requests of a link that has ended, so it has no further results once this site has all its frames.
+        let mut awaited = members::others(cx.store);
+        awaited.retain(|name| !peers.was_in_sync(*name));
+        self.requests.retain(|home, _| awaited.contains(&NodeName::new(home)));
+    }
+}

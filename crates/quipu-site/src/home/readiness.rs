@@ -1,0 +1,343 @@
+//! The conditions under which a home decides, and moves of homes.
+//!
+//! A home must know all earlier decisions. Other sites can have some that it lacks: after a power cut, a restore or a move by force.
+//!
+//! - **After a start, a home first gets what each linked site had** in its first heartbeat, however long that takes.
+//! - **It waits only briefly for members without a link,** unless its data directory is known to be behind. It then waits until all
+//!   of them are linked at once, or for an operator.
+//! - **It stops deciding whenever a heartbeat has changes of this site that it lacks.**
+//! - **After a move by force, it first gets what the linked sites have of other sites.**
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
+use quipu_store::{Command, Forced, Store, lean};
+
+use super::routing::{self, Place, SEVERAL};
+use crate::protocol::{MAX_CLOCK_SKEW, Now};
+use crate::replica::{Replica, members};
+use crate::replication::{Peer, Peers};
+
+/// Time for which a home waits for a link, in milliseconds.
+const LINK_TIMEOUT: u64 = 2000;
+
+/// Time after a start from which a site that is no home serves its blocked clients in any case, in milliseconds.
+const MAX_START_DELAY: u64 = 10_000;
+
+/// The knowledge of a site about the decisions that it may lack.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+pub(crate) struct Readiness {
+    /// True while the site has all decisions that it can know of.
+    is_ready: bool,
+    /// True once the site does what needs no home, such as serving `XREAD`.
+    has_started: bool,
+    /// True while the data directory may lack any amount of what other sites have.
+    is_behind: bool,
+    /// True if an operator has decided not to wait for sites without a link.
+    is_forced: bool,
+    /// The time of the first tick.
+    begun: Option<u64>,
+    /// The incarnation of each site that has reported, and the changes that this site must get from it.
+    awaited: BTreeMap<NodeName, (ReplicaId, Vec<(ReplicaId, u64)>)>,
+    /// Whether the site was loading, and its shared log open, at the latest check.
+    checked: (bool, bool),
+    /// The sites that the latest check has found to wait for.
+    ahead: Vec<NodeName>,
+    /// True while the site's clock stands still, because that of the previous home was behind.
+    follows: bool,
+    /// The time at which the clock can catch up by a millisecond.
+    next_millisecond: u64,
+}
+
+/// The state of a home, as one site sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HomeState {
+    /// The home is this site and decides, or it is another one and answers.
+    Up,
+    /// The home has no link to this site, or is silent.
+    Unreachable,
+    /// This site is the home, and may lack earlier decisions.
+    CatchingUp {
+        /// The linked sites that are ahead.
+        linked: Vec<NodeName>,
+        /// The members without a link that may be ahead.
+        absent: Vec<NodeName>,
+    },
+}
+
+/// The sources from which missing decisions can come.
+#[derive(Clone, Copy)]
+pub(crate) struct Sources<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) peers: &'a Peers,
+    pub(crate) is_shared_log_open: bool,
+}
+
+impl Readiness {
+    /// Returns the readiness of a site that has just read its data directory. `is_new` is true if that was empty.
+    pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
+        let is_alone = members::others(store).is_empty() && (is_new || replica.settings.peers.is_empty());
+        // Such moves come from the WAL.
+        store.take_forced();
+        Self {
+            is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading() || replica.only_reads(),
+            checked: (replica.is_loading(), false),
+            follows: store.restore_lag(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn note_behind(&mut self, store: &mut Store) {
+        self.is_behind = true;
+        self.is_ready = false;
+        store.take_forced();
+        store.note_restored();
+    }
+
+    /// Lets a read-only site serve its blocked clients. It decides nothing else.
+    pub(crate) const fn note_read_only(&mut self) {
+        self.is_ready = true;
+        self.follows = false;
+    }
+
+    /// Notes the version in a site's heartbeat.
+    pub(crate) fn note_heartbeat(
+        &mut self,
+        name: NodeName,
+        incarnation: ReplicaId,
+        version: &VersionVector,
+        store: &Store,
+    ) {
+        let missing = || version.iter().filter(|change| !store.knows_change(*change));
+        let has_lost = missing().any(|(author, _)| author.node == store.id().node);
+        let is_first = self.awaited.get(&name).is_none_or(|(known, _)| *known != incarnation);
+        // The target stays, or a site that keeps writing would always be ahead.
+        if is_first || has_lost && !self.has_lost_to(name, store) {
+            self.awaited.insert(name, (incarnation, missing().collect()));
+        }
+        self.is_ready &= !has_lost;
+    }
+
+    /// Makes a site that is behind wait again for a member whose link has ended. That member may get lost decisions from a third one,
+    /// which then loses them, too.
+    pub(super) fn unlink(&mut self, name: NodeName, store: &Store) {
+        if self.is_behind && !self.has_lost_to(name, store) {
+            self.awaited.remove(&name);
+        }
+    }
+
+    /// Lets the site decide as a home, if no other one can have decisions that it lacks.
+    pub(crate) fn check(&mut self, others: &[NodeName], store: &mut Store, sources: Sources<'_>, now: Now) {
+        if let Some(forced) = store.take_forced() {
+            self.await_linked(forced, sources.peers);
+        }
+        let waited = now.steady.saturating_sub(*self.begun.get_or_insert(now.steady));
+        self.checked = (sources.replica.is_loading(), sources.is_shared_log_open);
+        if self.is_ready || sources.replica.is_loading() {
+            return;
+        }
+        let is_early = waited < LINK_TIMEOUT && !self.is_forced;
+        let awaits_absent = is_early || self.is_behind && !self.is_forced;
+        self.ahead = self.sites_ahead(others, awaits_absent, store, sources);
+        let is_complete = !awaits_absent || self.knows_sources(others, is_early, sources);
+        let is_ready = self.ahead.is_empty() && is_complete || self.has_all_of_homes(store);
+        let is_only_absent = !is_early && !self.ahead.iter().any(|name| sources.peers.is_linked(*name));
+        self.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
+        if is_ready {
+            self.is_ready = true;
+            self.is_behind = false;
+            self.is_forced = false;
+            self.ahead.clear();
+        }
+    }
+
+    /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands still for that time,
+    /// and the site decides nothing meanwhile: otherwise locks would end too early.
+    pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
+        let Sources { replica, peers, is_shared_log_open } = sources;
+        if replica.is_loading() || replica.only_reads() || replica.clock.is_unverified() {
+            return;
+        }
+        // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
+        if store.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open) {
+            self.check(&members::others(store), store, sources, now);
+        }
+        // An earlier incarnation may have taken the home already, and passed it on.
+        if self.has_lost_changes(store) {
+            return;
+        }
+        while let Some((prefix, time)) = store.handed_over() {
+            // The time since a hand-over from before this start says nothing about the clocks.
+            let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
+            let lag = if is_recent { now.wall.saturating_sub(time).min(MAX_CLOCK_SKEW) } else { 0 };
+            store.set_lag(lag.max(store.lag()));
+            self.follows = true;
+            store.set_home(&prefix, store.id().node.as_str(), false);
+        }
+        self.follows = self.follows && store.now() > now.wall.saturating_sub(store.lag());
+    }
+
+    /// Lets a clock that follows that of an earlier home catch up, as slowly as clocks are usually corrected.
+    pub(crate) fn reduce_lag(&mut self, store: &mut Store, now: Now) {
+        if store.lag() > 0 && now.steady >= self.next_millisecond {
+            store.set_lag(store.lag() - 1);
+            self.next_millisecond = now.steady + 2000;
+        }
+    }
+
+    /// Moves this site's homes to the linked member that has most of its WAL, and returns that member.
+    pub(crate) fn hand_over(
+        &self,
+        store: &mut Store,
+        replica: &Replica,
+        peers: &Peers,
+        now: Now,
+    ) -> Option<NodeName> {
+        let prefixes = members::prefixes_of(store, store.id().node.as_str());
+        if prefixes.is_empty() || !self.is_ready || replica.is_loading() {
+            return None;
+        }
+        // The store's clock may still be ahead of that of the previous home.
+        let time = store.now().min(now.wall.saturating_sub(store.lag()));
+        let linked =
+            members::others(store).into_iter().filter_map(|name| Some((name, peers.get_linked(name)?)));
+        let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock.is_right(*name));
+        let (successor, _) = fit.max_by_key(|(_, peer)| peer.known())?;
+        for prefix in prefixes {
+            store.pass_home(&prefix, successor.as_str(), time);
+        }
+        Some(successor)
+    }
+
+    pub(crate) const fn is_behind(&self) -> bool {
+        self.is_behind
+    }
+
+    /// Returns true if the site can decide about the keys whose home it is, and about those without one.
+    pub(crate) const fn decides(&self, store: &Store, replica: &Replica) -> bool {
+        (self.is_ready && !store.is_forced() || self.has_started && !store.is_home())
+            && !self.follows
+            && !replica.clock.is_unverified()
+    }
+
+    #[inline]
+    pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
+        (store.has_other_homes() || !self.is_ready || self.follows || store.is_forced())
+            && !replica.only_reads()
+    }
+
+    pub(crate) fn is_here(&self, place: &Place, store: &Store, replica: &Replica) -> bool {
+        match place {
+            Place::Everywhere => true,
+            Place::Home { site, .. } => site == store.id().node.as_str() && self.decides(store, replica),
+            Place::Several => false,
+        }
+    }
+
+    /// Returns the error for a command that a script or a transaction cannot run here.
+    pub(crate) fn refusal(
+        &self,
+        command: &Command,
+        arguments: &[&[u8]],
+        store: &Store,
+        replica: &Replica,
+    ) -> Option<String> {
+        match self.may_forward(store, replica).then(|| routing::place(store, command, arguments, true))? {
+            place if self.is_here(&place, store, replica) => None,
+            Place::Home { site, .. } => {
+                Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
+            }
+            _ => Some(SEVERAL.to_owned()),
+        }
+    }
+
+    pub(crate) fn states<'a>(&self, store: &'a Store, peers: &Peers) -> BTreeMap<&'a str, HomeState> {
+        let state = |site: &str| {
+            if site == store.id().node.as_str() && !self.is_ready {
+                let (linked, absent) = self.ahead.iter().partition(|name| peers.is_linked(**name));
+                return HomeState::CatchingUp { linked, absent };
+            }
+            if peers.is_reachable(site, store) { HomeState::Up } else { HomeState::Unreachable }
+        };
+        lean::collect(home_sites(store).map(|site| (site, state(site))))
+    }
+
+    /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count: an old home with a full
+    /// disk reports changes that it cannot send.
+    fn await_linked(&mut self, forced: Forced, peers: &Peers) {
+        self.is_ready = false;
+        self.is_forced |= forced == Forced::Here;
+        for (name, (incarnation, awaited)) in &mut self.awaited {
+            if let Some(peer) = peers.get_linked(*name) {
+                *awaited = peer.reported().iter().filter(|(author, _)| author != incarnation).collect();
+            }
+        }
+    }
+
+    /// Returns the sites that have, or may have, changes which this one must get before it decides.
+    fn sites_ahead(
+        &self,
+        others: &[NodeName],
+        awaits_absent: bool,
+        store: &mut Store,
+        sources: Sources<'_>,
+    ) -> Vec<NodeName> {
+        let peers = sources.peers;
+        // The shared log has what its members have sent.
+        let on_shared_log =
+            if sources.is_shared_log_open { members::on_shared_log(store) } else { Vec::new() };
+        let is_expected = |name: NodeName| {
+            let ended = peers.get(name).and_then(Peer::unlinked).filter(|_| self.ahead.contains(&name));
+            let may_return = ended.is_some_and(|time| store.now() < time + LINK_TIMEOUT);
+            awaits_absent && !on_shared_log.contains(&name)
+                || !self.is_forced && (may_return || self.has_lost_to(name, store))
+        };
+        let is_ahead = |name: &NodeName| {
+            !self.has_all_of(*name, store) && (peers.is_linked(*name) || is_expected(*name))
+        };
+        peers.with_joining(others).filter(is_ahead).collect()
+    }
+
+    /// Returns false if changes can come from elsewhere than the known members: from the shared log, or from sites that have joined
+    /// since a backup.
+    fn knows_sources(&self, others: &[NodeName], is_early: bool, sources: Sources<'_>) -> bool {
+        if sources.replica.uses_shared_log() {
+            return sources.is_shared_log_open;
+        }
+        !others.is_empty()
+            || !self.awaited.is_empty()
+            || !is_early && sources.replica.settings.peers.is_empty()
+    }
+
+    /// Returns true if only other sites are homes, and this one has what they had. A later move brings all their decisions along.
+    fn has_all_of_homes(&self, store: &Store) -> bool {
+        store.has_other_homes()
+            && !self.has_lost_changes(store)
+            && home_sites(store).all(|site| self.has_all_of(NodeName::new(site), store))
+    }
+
+    /// Returns true if another site has reported changes of this one that are missing here.
+    fn has_lost_changes(&self, store: &Store) -> bool {
+        !self.is_ready && self.awaited.keys().any(|name| self.has_lost_to(*name, store))
+    }
+
+    fn has_lost_to(&self, name: NodeName, store: &Store) -> bool {
+        let mut awaited = self.awaited.get(&name).into_iter().flat_map(|(_, awaited)| awaited);
+        awaited.any(|change| change.0.node == store.id().node && !store.knows_change(*change))
+    }
+
+    fn has_all_of(&self, name: NodeName, store: &Store) -> bool {
+        self.awaited
+            .get(&name)
+            .is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))
+    }
+}
+
+/// Returns the site of each home.
+fn home_sites(store: &Store) -> impl Iterator<Item = &str> {
+    store.homes().values().map(|home| home.site.as_str()).filter(|site| !site.is_empty())
+}
+
+#[cfg(test)]
+mod tests;

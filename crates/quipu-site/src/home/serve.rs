@@ -1,0 +1,261 @@
+//! The side of the home: it executes requests, serves blocked clients, and commits the results.
+
+use std::sync::Arc;
+
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
+use quipu_store::Store;
+
+use super::blocked::BlockedClient;
+use super::escrow::{self, Demand};
+use super::executor::{error, is_null};
+use super::inbox::{Inbox, Received};
+use super::routing::{home_of, is_elsewhere};
+use super::watch::large_keys;
+use super::{Homes, RequestId};
+use crate::protocol::Task;
+use crate::replica::Cx;
+use crate::replication::{Peer, Peers};
+
+/// The first format whose releases send the key of a cancelled task.
+const CANCELS_WITH_KEY: u8 = 6;
+
+impl Homes {
+    /// Receives requests of another site, which had this version and the results before the serial number `before`.
+    pub(crate) fn receive(
+        &mut self,
+        (incarnation, before): (ReplicaId, u64),
+        version: VersionVector,
+        requests: Vec<(u64, Task)>,
+        peers: &Peers,
+        store: &mut Store,
+    ) {
+        let name = incarnation.node;
+        if self.inboxes.entry(name).or_default().set_incarnation(incarnation) {
+            self.forget_received(name, store);
+        }
+        let version = Arc::new(version);
+        let known = peers.get(name).map_or(0, Peer::known);
+        let inbox = self.inboxes.entry(name).or_default();
+        for (serial, task) in requests {
+            // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
+            if inbox.bytes() < self.limits.open || task.commands.is_empty() {
+                inbox.add(serial, Received { version: Arc::clone(&version), known, before, task });
+            }
+        }
+    }
+
+    /// Answers a site that has buyers for a stock.
+    pub(crate) fn receive_demand(&self, name: NodeName, stock: &[u8], demand: Demand, cx: &mut Cx<'_>) {
+        if !cx.replica.is_loading() {
+            escrow::grant(name, stock, demand, !self.blocked.buyers(stock).is_empty(), cx);
+        }
+    }
+
+    /// Ends the own requests that have a result, executes the received ones, and judges buyers.
+    pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        self.requests.take_results(&mut self.blocked, cx);
+        self.orphans.settle(peers, cx);
+        self.positions.note(cx.wal.end(), cx.now);
+        self.follow_moves(cx);
+        let has_work = cx.store.has_ready()
+            || self.blocked.is_stalled()
+            || self.inboxes.values().any(Inbox::has_requests);
+        if has_work && !cx.replica.is_loading() {
+            cx.store.set_time(cx.now.wall);
+            // Blocked clients come before new requests.
+            self.serve_blocked(peers, cx);
+            self.serve_inboxes(peers, cx);
+        }
+        self.judge_buyers(peers, cx);
+    }
+
+    /// Serves the blocked clients for whom there are elements now, and commits the results.
+    pub(crate) fn serve_blocked(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        self.serve_ready_keys(peers, cx);
+        self.commit_results(cx);
+    }
+
+    /// Refuses the buyers for whom there are too few units, and begins the next round for the others.
+    pub(crate) fn judge_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        for stock in self.escrow.stocks() {
+            let buyers = self.blocked.buyers(&stock);
+            if buyers.is_empty() {
+                self.escrow.expire(&stock, cx.now.steady);
+            } else if self.decides(cx) {
+                // A site that does not have what the linked ones know may not even know all members.
+                let verdict = self.escrow.judge(&stock, &buyers, self.blocked.newest(), peers, cx);
+                for (ticket, refusal) in verdict.refused {
+                    if let Some(buyer) = self.blocked.take(ticket, cx.store) {
+                        self.reply(buyer.id, buyer.before, error(&refusal), cx);
+                    }
+                }
+                if verdict.can_sell {
+                    cx.store.note_ready(&stock);
+                }
+            }
+        }
+        self.commit_results(cx);
+    }
+
+    pub(crate) const fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    pub(super) const fn decides(&self, cx: &Cx<'_>) -> bool {
+        self.readiness.decides(cx.store, cx.replica)
+    }
+
+    /// Forgets the requests and the blocked clients of a site.
+    pub(super) fn forget_received(&mut self, name: NodeName, store: &mut Store) {
+        self.blocked.remove_if(store, |client, _| client.id.0.node == name);
+        self.inboxes.entry(name).and_modify(Inbox::clear);
+    }
+
+    /// Executes a task and replies, unless its client has to wait for an element.
+    pub(super) fn run_or_block(
+        &mut self,
+        id: RequestId,
+        before: u64,
+        task: Task,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) {
+        let reply = self.run(&task, peers, cx);
+        if task.waits().is_some() && is_null(&reply) {
+            self.blocked.add(id, before, task, &mut self.escrow, cx.store);
+        } else {
+            self.reply(id, before, reply, cx);
+        }
+    }
+
+    /// Replies to a request. For a client of another site, the reply becomes a change, which is committed later.
+    pub(super) fn reply(
+        &mut self,
+        (incarnation, number): RequestId,
+        before: u64,
+        reply: Vec<u8>,
+        cx: &mut Cx<'_>,
+    ) {
+        if incarnation == cx.store.id() {
+            return self.requests.end_own(number, reply, &mut self.blocked, cx);
+        }
+        cx.store.answer(incarnation, number, before, &reply);
+        self.inboxes.entry(incarnation.node).or_default().note_result(&reply);
+    }
+
+    fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
+        self.executor.run(task, &self.readiness, cx.store, cx.replica, peers, cx.out)
+    }
+
+    /// Appends new results to the WAL. Others get them once they are durable.
+    fn commit_results(&mut self, cx: &mut Cx<'_>) {
+        if self.inboxes.values().any(Inbox::has_uncommitted) {
+            cx.commit();
+            cx.replica.holdback.note_results(cx.wal.end());
+            self.inboxes.values_mut().for_each(|inbox| inbox.note_commit(cx.wal.end()));
+        }
+    }
+
+    /// Executes the received requests whose version this site has.
+    fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
+            while self.decides(cx)
+                && !self.is_congested(name, peers)
+                && let Some((id, request)) = self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store))
+            {
+                self.serve_request(id, request, peers, cx);
+                // The request can have added elements.
+                self.serve_ready_keys(peers, cx);
+            }
+        }
+        self.commit_results(cx);
+    }
+
+    fn serve_request(&mut self, id: RequestId, request: Received, peers: &Peers, cx: &mut Cx<'_>) {
+        let Received { version, known, before, mut task } = request;
+        let is_for_us = if task.commands.is_empty() {
+            // After a move, the new home may have run the cancelled task, so only that site can say that there is no result.
+            let has_key = peers.get(id.0.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+            !(has_key && is_elsewhere(&task, cx.store, cx.replica))
+        } else {
+            !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(id)
+        };
+        if !is_for_us || cx.store.is_answered(id.0, id.1) {
+            return;
+        }
+        self.blocked.remove(id, cx.store);
+        if large_keys(&task).next().is_some() {
+            // The comparison reads the latest changes from the WAL.
+            self.commit_results(cx);
+            cx.commit();
+            self.positions.check(&mut task, &version, known, cx);
+        }
+        self.run_or_block(id, before, task, peers, cx);
+    }
+
+    /// Serves the blocked clients for whom there are elements now. The caller commits the results.
+    fn serve_ready_keys(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        while self.decides(cx)
+            && let Some(name) = self.blocked.pop_stalled()
+        {
+            cx.store.note_ready(&name);
+        }
+        while cx.store.has_ready() && !cx.replica.is_loading() {
+            if cx.store.take_swapped() {
+                self.blocked.follow_databases(&mut self.escrow, cx.store);
+            }
+            for name in cx.store.take_ready() {
+                self.serve_key(&name, peers, cx);
+            }
+        }
+    }
+
+    /// Serves the clients that wait for what a key has, in the order in which they came.
+    fn serve_key(&mut self, name: &[u8], peers: &Peers, cx: &mut Cx<'_>) {
+        let mut firsts = self.blocked.firsts(name);
+        while let Some((ticket, wanted)) = firsts.pop_first() {
+            #[cfg(test)]
+            crate::testing::count_work();
+            if !cx.store.offers(name, &wanted) {
+                continue;
+            }
+            // `XREAD` decides nothing, unless its key has a home.
+            let only_reads = |task: &Task| {
+                task.waits().is_some_and(|command| !command.writes)
+                    && home_of(task, cx.store, cx.replica).is_none()
+            };
+            if !self.decides(cx) && !self.blocked.task(ticket).is_some_and(only_reads) {
+                self.blocked.stall(name);
+                continue;
+            }
+            if let Some(client) = self.blocked.take(ticket, cx.store) {
+                self.serve_client(client, cx.store.lost(name, &wanted), peers, cx);
+            }
+            firsts.extend(self.blocked.first(name, &wanted).map(|ticket| (ticket, wanted)));
+        }
+    }
+
+    /// Executes the command of a client that has waited, or replies with the error `lost`.
+    fn serve_client(&mut self, client: BlockedClient, lost: Option<&str>, peers: &Peers, cx: &mut Cx<'_>) {
+        let BlockedClient { id, before, task, .. } = client;
+        let is_remote = id.0 != cx.store.id();
+        if is_elsewhere(&task, cx.store, cx.replica)
+            || is_remote && (self.is_closed || cx.store.is_answered(id.0, id.1))
+        {
+            return;
+        }
+        if is_remote && lost.is_none() && self.is_congested(id.0.node, peers) {
+            // The task is a received request again, and runs once its site is no longer congested.
+            let request = Received { version: Arc::default(), known: 0, before, task };
+            return self.inboxes.entry(id.0.node).or_default().add(id.1, request);
+        }
+        let reply = lost.map_or_else(|| self.run(&task, peers, cx), error);
+        self.reply(id, before, reply, cx);
+    }
+
+    /// Returns true if a site has to confirm results before it gets more.
+    fn is_congested(&mut self, name: NodeName, peers: &Peers) -> bool {
+        let known = peers.get(name).map_or(0, Peer::known);
+        self.inboxes.get_mut(&name).is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
+    }
+}

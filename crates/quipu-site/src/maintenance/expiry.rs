@@ -1,0 +1,83 @@
+//! The removal of expired keys. A key stays, hidden, until no member can extend its TTL any more.
+//!
+//! A linked member cannot once its clock has passed the expiry. A member without a link cannot if it has never received the key.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use quipu_store::{Store, lean};
+
+use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
+use crate::replica::{Cx, members};
+use crate::replication::{Peer, Peers};
+use crate::shared_log::{KEEPALIVES, SharedLog};
+
+/// Maximum number of expired keys that are removed at a time. They are hidden already, so nobody sees the difference.
+const MAX_EXPIRED: usize = 250;
+
+/// Removes some expired values. Returns true if there may be more.
+pub(crate) fn expire(store: &mut Store, peers: &mut Peers, shared_log: Option<&SharedLog>, now: Now) -> bool {
+    let mut others = members::others(store);
+    let hidden = others.iter().map(|name| peers.get(*name).map_or(0, Peer::time)).min();
+    let mut count =
+        store.expire(0, hidden.unwrap_or(now.wall), &peers.known_by_all(&others, store), MAX_EXPIRED);
+    if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
+        others.retain(|name| peers.is_linked(*name));
+        count = count.max(store.expire(since, until, &peers.known_by_all(&others, store), MAX_EXPIRED));
+    }
+    count == MAX_EXPIRED
+}
+
+/// Tells the linked sites which members have no link to this one, if there are any.
+pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
+    let absence = Absence::new(cx.store, peers, shared_log);
+    if cx.store.format() >= EXTENDED_MESSAGES && !absence.since.is_empty() {
+        let members = absence.since.iter().map(|(name, since)| (name.as_str(), *since)).collect();
+        let message = Message::Absent { time: absence.until, members };
+        peers.reading(EXTENDED_MESSAGES).for_each(|name| cx.send(name, &message));
+    }
+}
+
+/// The members without a link to this site.
+struct Absence {
+    /// The time since which each has been sent nothing.
+    since: BTreeMap<NodeName, u64>,
+    /// The time up to which that is known to hold.
+    until: u64,
+}
+
+impl Absence {
+    fn new(store: &mut Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
+        let now = store.now();
+        let started = peers.begin_absences(now);
+        let absent = members::others(store).into_iter().filter(|name| !peers.is_linked(*name));
+        let since = |name| {
+            let unlinked = peers.get(name).and_then(Peer::unlinked).unwrap_or(started);
+            match shared_log {
+                None => unlinked,
+                // An older release can read the shared log without appending anything.
+                Some(_) if store.format() < KEEPALIVES => now,
+                Some(shared_log) => unlinked.max(shared_log.silent_since(name)),
+            }
+        };
+        let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
+        Self { since: lean::collect(absent.map(|name| (name, since(name)))), until }
+    }
+
+    /// Returns the time since which these members can have received nothing from any site, and the time that all linked sites have
+    /// reached. Returns `None` if no member is absent, or if one of them may be linked to another site. Format 4 does not tell.
+    fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
+        let mut since = self.since.values().copied().max().filter(|_| store.format() >= EXTENDED_MESSAGES)?;
+        let mut until = self.until;
+        for (_, peer) in peers.linked() {
+            let (time, theirs) = peer.absent();
+            until = until.min(*time).min(peer.time());
+            for name in self.since.keys() {
+                since = since.max(*theirs.get(name)?);
+            }
+        }
+        // The clocks of the absent members are not known.
+        Some((since.saturating_add(MAX_CLOCK_SKEW), until.saturating_sub(MAX_CLOCK_SKEW)))
+            .filter(|(since, until)| since < until)
+    }
+}

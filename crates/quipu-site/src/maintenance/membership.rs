@@ -1,0 +1,65 @@
+//! The links to the members of the cluster, and the format that all of them can read.
+
+use quipu_crdt::NodeName;
+use quipu_store::OLDEST;
+
+use crate::protocol::Effect;
+use crate::replica::{Cx, members};
+use crate::replication::{Peer, Peers};
+
+/// Bounds of the time between two attempts to link to the same site, in milliseconds. It is random, because two sites could
+/// otherwise connect to each other at the same moment again and again.
+const DIAL_EVERY: std::ops::Range<u64> = 300..1000;
+
+/// The members as of the latest tick.
+#[derive(Default)]
+pub(crate) struct Membership {
+    others: Vec<NodeName>,
+    /// The sites that may be unable to read the newest format.
+    outdated: Vec<NodeName>,
+    /// The time of the next attempt to link to other sites.
+    next_dial: u64,
+}
+
+impl Membership {
+    /// Notes the other members, and writes the newest format that every site can read. Until then, each site can return to the
+    /// previous release. A member that is not linked could run that one by now.
+    pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
+        others.clone_into(&mut self.others);
+        let newest = cx.replica.settings.format;
+        let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::reads);
+        self.outdated = peers.with_joining(others).filter(|name| reads(*name) < newest).collect();
+        if !cx.replica.is_loading() {
+            cx.store.write_format(self.outdated.iter().copied().map(reads).fold(newest, u8::min));
+        }
+    }
+
+    /// Asks for links to the members without one, and to the sites to join.
+    pub(crate) fn dial(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        if cx.now.steady < self.next_dial {
+            return;
+        }
+        self.next_dial = cx.now.steady + cx.replica.rng.u64(DIAL_EVERY);
+        let members = members::addresses(cx.store);
+        let me = cx.name();
+        let is_absent = |name| name != me && !peers.is_linked(name);
+        let absent =
+            members.iter().filter(|(name, _)| is_absent(NodeName::new(name))).map(|(_, address)| address);
+        let unknown =
+            cx.replica.settings.peers.iter().filter(|peer| !members.values().any(|address| address == *peer));
+        cx.out.extend(absent.chain(unknown).cloned().map(Effect::Dial));
+    }
+
+    /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.
+    pub(crate) const fn dial_soon(&mut self) {
+        self.next_dial = 0;
+    }
+
+    pub(crate) fn others(&self) -> &[NodeName] {
+        &self.others
+    }
+
+    pub(crate) fn outdated(&self) -> &[NodeName] {
+        &self.outdated
+    }
+}

@@ -1,0 +1,111 @@
+//! The inputs of a site, and its effects.
+
+use std::borrow::Cow;
+
+use quipu_crdt::NodeName;
+use quipu_store::FrameError;
+
+use super::engine::{EngineReply, EngineRequest, SnapshotStep};
+
+/// An event.
+#[derive(Clone, Copy, Debug)]
+pub enum Input<'a> {
+    /// A tenth of a second has passed.
+    Tick,
+    /// A message has arrived from a linked site.
+    Received(NodeName, &'a [u8]),
+    /// The link to a site can take about this many bytes. This input comes ten times a second, and soon after a commit.
+    Room(NodeName, usize),
+    /// The link to a site has ended.
+    Unlinked(NodeName),
+    /// The disk can take a further part of a snapshot. This input is needed while the site [is saving one](crate::Site::is_snapshotting).
+    SnapshotRoom,
+    /// The snapshot up to this position is durable and has this size, or could not be written.
+    SnapshotSaved(u64, Option<u64>),
+    /// More memory is used than allowed, or no longer.
+    Full(bool),
+    /// The engine of the shared log has answered, or there may be frames for it.
+    SharedLog(EngineReply<'a>),
+}
+
+/// A request of a site to its world.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Send a message to a linked site. Messages arrive in order until the link ends. Sites that only read a shared log have no links. They
+    /// ask others for missing values, and get published messages as [`READERS`](crate::READERS).
+    Send(NodeName, Vec<u8>),
+    /// End the link to a site.
+    Unlink(NodeName, Reason),
+    /// Try to link to the site at this address.
+    Dial(String),
+    /// The request with this number has ended.
+    Answer(u64, Outcome),
+    /// Save a part of a snapshot.
+    Snapshot(SnapshotStep),
+    /// Every member has the WAL before this position, and a snapshot covers it.
+    DropWalBefore(u64),
+    /// Some site has confirmed more of the WAL.
+    Confirmed,
+    /// Deliver a message that a client published at another site.
+    Publish {
+        /// The channel.
+        channel: Vec<u8>,
+        /// The message.
+        payload: Vec<u8>,
+    },
+    /// Note the numbers of subscribers at a linked site that have changed. Each has true for a pattern, the name and the number.
+    Subscribers(NodeName, Vec<(bool, Vec<u8>, u64)>),
+    /// Show the operator the state of the link to a site, unless that is the latest known state.
+    LinkState(NodeName, Cow<'static, str>),
+    /// Ask the engine of the shared log.
+    SharedLog(EngineRequest),
+}
+
+/// The state of a link over which both sites know the same.
+pub const IN_SYNC: &str = "in sync";
+
+/// The state of a link that is in sync, but whose other site has a wrong host clock.
+pub const CLOCKS_DIFFER: &str = "in sync, but the clocks of the two sites differ by more than 10 seconds";
+
+/// The end of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The [recorded](quipu_store::Recording) replies.
+    Reply(Vec<u8>),
+    /// The commands did not run, because the home cannot be reached.
+    Refused(String),
+    /// The commands may have run.
+    Unknown,
+}
+
+/// The reason for which a link ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// The text for the operator.
+    pub text: String,
+    /// True if the operator of the other site must know it as well.
+    pub is_for_both: bool,
+}
+
+impl Reason {
+    /// Creates a reason for the operator of this site.
+    pub(crate) fn local(text: impl Into<String>) -> Self {
+        Self { text: text.into(), is_for_both: false }
+    }
+
+    /// Creates a reason that both operators must know.
+    pub(crate) fn for_both(text: impl Into<String>) -> Self {
+        Self { text: text.into(), is_for_both: true }
+    }
+
+    /// Creates the reason for a message that cannot be decoded, whatever the error.
+    pub(crate) fn damaged<E>(_: E) -> Self {
+        Self::local("a damaged message")
+    }
+}
+
+impl From<FrameError> for Reason {
+    fn from(error: FrameError) -> Self {
+        Self::local(error.to_string())
+    }
+}

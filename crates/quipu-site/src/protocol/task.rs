@@ -1,0 +1,99 @@
+//! Tasks: the commands that a home runs for a client of any site.
+
+use std::collections::BTreeSet;
+
+use quipu_store::Command;
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+/// Commands that a home runs together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Task {
+    /// A key whose home decides.
+    pub key: ByteBuf,
+    /// The database of the client.
+    pub database: usize,
+    /// The commands. There are none if the client does not wait any more.
+    pub commands: Vec<Vec<ByteBuf>>,
+    /// The watched keys of a transaction, as they are stored, each with the [digest](crate::Site::watch_digest) that the client relies on.
+    pub watched: Option<Vec<(ByteBuf, [u8; 20])>>,
+    /// The user of the client, if the home must check what the commands do. Otherwise empty.
+    pub user: String,
+}
+
+impl Task {
+    /// The error for a task for which a site has no [room](crate::Site::has_room_for).
+    pub const NO_ROOM: &str =
+        "OOM too many bytes of commands wait for their home or for an element: the command has not run";
+
+    /// Returns the keys for whose elements the task waits.
+    pub fn sources(&self) -> Vec<&[u8]> {
+        let args = self.arguments();
+        self.waits().map(|command| command.sources(&args).map(|at| args[at]).collect()).unwrap_or_default()
+    }
+
+    /// Returns the command if it waits for an element.
+    pub(crate) fn waits(&self) -> Option<&'static Command> {
+        let command = self.can_wait()?;
+        command.waits(&self.arguments()).then_some(command)
+    }
+
+    /// Returns true if the task is a command that waits at the site of its client.
+    pub(crate) fn waits_everywhere(&self) -> bool {
+        self.can_wait().is_some_and(|command| !command.has_home())
+    }
+
+    /// Returns the number of units that the only command takes from a stock.
+    pub(crate) fn units(&self) -> Option<i64> {
+        self.can_wait()?.pieces(&self.arguments())
+    }
+
+    /// Returns true if the task is one command that may take something.
+    pub(crate) fn can_put_back(&self) -> bool {
+        let [args] = &self.commands[..] else { return false };
+        self.units().is_some() || hands_out(&arg_slices(args))
+    }
+
+    /// Returns the arguments of the only command, without its name.
+    pub(crate) fn arguments(&self) -> Vec<&[u8]> {
+        self.commands.first().map(|args| arg_slices(&args[1..])).unwrap_or_default()
+    }
+
+    /// Returns the approximate memory of the task, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        let args = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
+        size_of::<Self>() + self.key.len() + args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum::<usize>()
+    }
+
+    fn can_wait(&self) -> Option<&'static Command> {
+        #[cfg(test)]
+        crate::testing::count_work();
+        let [args] = &self.commands[..] else { return None };
+        Command::find(args.first()?).filter(|command| command.can_wait() && self.watched.is_none())
+    }
+}
+
+pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {
+    args.iter().map(|arg| &arg[..]).collect()
+}
+
+/// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be counted already. It is
+/// the first command.
+pub fn begins_batch(args: &[&[u8]]) -> bool {
+    args.len() > 2 && args[0].eq_ignore_ascii_case(b"quipu.from")
+}
+
+/// Returns true if the reply of a call may be the only copy of something. Such a reply is no larger than the call's keys, or has the
+/// limit of scripts.
+pub(crate) fn hands_out(args: &[&[u8]]) -> bool {
+    let Some(command) = args.first().and_then(|name| Command::find(name)) else { return false };
+    match command.name {
+        "getdel" | "getset" | "lmove" | "blmove" => true,
+        "set" => args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get")),
+        "xreadgroup" => {
+            let mut streams = BTreeSet::new();
+            command.keys_in(&args[1..]).all(|at| streams.insert(args[at + 1]))
+        }
+        name => name.contains("pop") || command.is_script() && command.writes,
+    }
+}

@@ -1,0 +1,57 @@
+//! Own frames that no other site may get before they are durable.
+//!
+//! After a crash, a home must know the results that it has sent. After a power cut, a site must know which units of a stock it has
+//! sold or transferred, or it would sell them again.
+
+use crate::wal::Wal;
+
+/// The positions in the WAL that hold frames back.
+#[derive(Default)]
+pub(crate) struct Holdback {
+    /// The end of the WAL after the latest result of a request.
+    results: u64,
+    /// The end of the WAL after the latest sale or transfer.
+    escrow: u64,
+    /// True while a start would count the data directory as behind. Results may then leave before they are durable.
+    is_marked: bool,
+    has_withheld: bool,
+}
+
+impl Holdback {
+    pub(crate) const fn note_results(&mut self, end: u64) {
+        self.results = end;
+    }
+
+    pub(super) const fn note_escrow(&mut self, end: u64) {
+        self.escrow = end;
+    }
+
+    pub(crate) const fn note_marked(&mut self, is_marked: bool) {
+        self.is_marked = is_marked;
+    }
+
+    /// Returns the position up to which others may have this site's own frames.
+    pub(crate) fn sendable(&mut self, wal: &dyn Wal) -> u64 {
+        let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
+        let escrow = if self.has_unsynced_escrow(wal) { wal.synced() } else { wal.end() };
+        self.has_withheld |= results.min(escrow) < wal.end();
+        results.min(escrow)
+    }
+
+    pub(crate) const fn take_withheld(&mut self) -> bool {
+        std::mem::replace(&mut self.has_withheld, false)
+    }
+
+    pub(crate) fn has_unwritten_results(&self, wal: &dyn Wal) -> bool {
+        self.results > 0 && self.results > wal.durable() && !self.is_marked
+    }
+
+    pub(crate) fn has_unsynced_escrow(&self, wal: &dyn Wal) -> bool {
+        self.escrow > 0 && self.escrow > wal.synced()
+    }
+
+    /// Returns true if all frames may be sent although the WAL cannot be written.
+    pub(crate) fn allows_unwritten(&self, wal: &dyn Wal) -> bool {
+        self.is_marked && !self.has_unsynced_escrow(wal)
+    }
+}

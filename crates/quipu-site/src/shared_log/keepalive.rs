@@ -1,0 +1,75 @@
+//! Keepalive messages in the shared log, which show what a member without a link can know.
+//!
+//! Such a member could still read the shared log, and extend a TTL. So a site that lacks a link to any member appends a message
+//! at least every two seconds. A member that has neither a link nor recent messages receives nothing.
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use quipu_store::Store;
+
+use crate::replica::members;
+use crate::replication::Peers;
+
+/// The first format whose releases append keepalive messages.
+pub(crate) const KEEPALIVES: u8 = 6;
+
+/// The longest time between two messages, in milliseconds.
+const INTERVAL: u64 = 2000;
+
+/// The times at which messages were read and appended, by the store's clock.
+#[derive(Default)]
+pub(super) struct Keepalives {
+    /// The time at which each site's latest message was read.
+    heard: BTreeMap<NodeName, u64>,
+    /// The number and time of an own message that was not read yet.
+    unread: Option<(u64, u64)>,
+    read_until: u64,
+    /// The latest time at which the site could append.
+    open_until: u64,
+    /// True while a member has no link.
+    is_needed: bool,
+}
+
+impl Keepalives {
+    /// Notes the members, and whether one of them has no link.
+    pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &mut Store) {
+        let others = members::others(store);
+        self.heard.retain(|name, _| others.contains(name));
+        self.is_needed = store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));
+        if is_open {
+            self.open_until = store.now();
+        }
+    }
+
+    pub(super) fn note_made(&mut self, number: u64, time: u64) {
+        self.unread.get_or_insert((number, time));
+    }
+
+    pub(super) fn note_own(&mut self, number: u64) {
+        if let Some((_, time)) = self.unread.take_if(|(unread, _)| *unread <= number) {
+            self.read_until = time;
+        }
+    }
+
+    pub(super) fn note_site(&mut self, site: NodeName, time: u64) {
+        self.heard.insert(site, time);
+    }
+
+    /// Returns true if a message is due, after this many milliseconds without one.
+    pub(super) const fn is_due(&self, idle: u64) -> bool {
+        self.is_needed && idle >= INTERVAL
+    }
+
+    /// Returns the time since which the shared log has brought a member nothing from this site.
+    pub(super) fn silent_since(&self, name: NodeName, is_open: bool) -> u64 {
+        let heard = self.heard.get(&name).map_or(0, |heard| heard + INTERVAL);
+        // Without a session, the member's messages do not arrive here, but this site appends nothing either.
+        if is_open { heard } else { heard.max(self.open_until) }
+    }
+
+    /// Returns a time before which all appended messages were read here.
+    pub(super) const fn read_until(&self) -> u64 {
+        self.read_until
+    }
+}

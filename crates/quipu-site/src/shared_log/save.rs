@@ -1,0 +1,162 @@
+//! Saving a snapshot beside the shared log, and removing the messages that an older one covers.
+
+use quipu_crdt::{ReplicaId, VersionVector, wire};
+use quipu_store::Cursor;
+use serde::{Deserialize, Serialize};
+use serde_bytes::Bytes;
+
+use super::{Mark, SYNCED_AFTER, request};
+use crate::protocol::{EngineRequest, Message, SnapshotStep};
+use crate::replica::{Cx, members};
+
+/// The first part of a snapshot.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Title<'a> {
+    pub(super) cluster: u64,
+    /// The last message that the snapshot covers.
+    pub(super) mark: Mark,
+    #[serde(borrow)]
+    pub(super) version: &'a Bytes,
+}
+
+/// The snapshot that this site saves, and the reasons for the next one.
+#[derive(Default)]
+pub(super) struct Saver {
+    saving: Option<Saving>,
+    /// True if the shared log lacks changes that the WAL no longer has. Only a snapshot can bring them.
+    is_required: bool,
+    /// The store's flushes when the newest snapshot began. A new site could not apply the flushes since then.
+    flushes: u64,
+    /// The size of the messages since the newest snapshot.
+    grown: u64,
+    /// The size of the latest snapshot that this site has made.
+    size: u64,
+    /// An earlier snapshot: its position and the time at which it was found.
+    covered: Option<(u64, u64)>,
+}
+
+/// An unfinished snapshot.
+struct Saving {
+    mark: Mark,
+    version: VersionVector,
+    /// The incarnation of the store, and how often it had been flushed. If one changes, the snapshot begins again.
+    incarnation: ReplicaId,
+    flushes: u64,
+    next: Step,
+    size: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Title,
+    Head,
+    Chunk(Cursor),
+    End,
+    /// The shared log must have the WAL up to this position.
+    Waits(u64),
+    Ends,
+}
+
+impl Saver {
+    pub(super) const fn require(&mut self) {
+        self.is_required = true;
+    }
+
+    pub(super) fn cancel(&mut self) {
+        self.saving = None;
+    }
+
+    pub(super) const fn note_message(&mut self, size: usize) {
+        self.grown += size as u64;
+    }
+
+    /// Notes a complete snapshot of any site.
+    pub(super) fn note_snapshot(&mut self, position: u64, now: u64) {
+        self.covered.get_or_insert((position, now));
+        self.grown = 0;
+    }
+
+    /// Returns true if this site should save a snapshot. `is_first` is true for the site that usually saves them.
+    pub(super) fn is_due(&self, is_first: bool, cx: &Cx<'_>) -> bool {
+        let has_grown = self.grown > cx.replica.settings.snapshot_after.max(self.size);
+        self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
+    }
+
+    /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the position of the newest
+    /// complete one, and the shared log has the WAL up to `known`.
+    pub(super) fn tick(&mut self, begin: Option<Mark>, newest: u64, known: u64, cx: &mut Cx<'_>) {
+        match (&mut self.saving, begin) {
+            // An older snapshot must not take the place of one that another site has completed meanwhile.
+            (Some(saving), _) if saving.mark.position < newest && !self.is_required => self.cancel(),
+            (Some(saving), _) if matches!(saving.next, Step::Waits(end) if known >= end) => {
+                saving.next = Step::Ends;
+                request(EngineRequest::Save(SnapshotStep::End(saving.mark.position)), cx);
+            }
+            (None, Some(mark)) => self.begin(mark, cx),
+            _ => {}
+        }
+    }
+
+    /// Saves the next part. `read` is the last message that was read. Returns the position and the version of a complete snapshot.
+    pub(super) fn resume(&mut self, read: Mark, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
+        cx.commit();
+        let saving = self.saving.as_mut()?;
+        let (part, next) = match saving.next {
+            Step::Ends => return self.end(cx),
+            _ if (saving.incarnation, saving.flushes) != (cx.store.id(), cx.store.flushes()) => {
+                self.begin(read, cx);
+                return None;
+            }
+            Step::Waits(_) => return None,
+            Step::Title => {
+                let version = wire::encode(&saving.version);
+                let title = Title {
+                    cluster: members::cluster(cx.store),
+                    mark: saving.mark,
+                    version: Bytes::new(&version),
+                };
+                (postcard::to_allocvec(&title).expect("a title can be encoded"), Step::Head)
+            }
+            Step::Head => {
+                let head = cx.store.snapshot_head();
+                (Message::SnapshotHead(Bytes::new(&head)).encode(), Step::Chunk(Cursor::default()))
+            }
+            Step::Chunk(from) => {
+                let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings.chunk);
+                (Message::SnapshotChunk(Bytes::new(&chunk)).encode(), next.map_or(Step::End, Step::Chunk))
+            }
+            Step::End => {
+                let version = wire::encode(&cx.store.version());
+                (Message::SnapshotEnd(Bytes::new(&version)).encode(), Step::Waits(cx.wal.end()))
+            }
+        };
+        saving.next = next;
+        saving.size += part.len() as u64;
+        request(EngineRequest::Save(SnapshotStep::Part(part)), cx);
+        None
+    }
+
+    fn begin(&mut self, mark: Mark, cx: &mut Cx<'_>) {
+        cx.commit();
+        self.saving = Some(Saving {
+            mark,
+            version: cx.store.version(),
+            incarnation: cx.store.id(),
+            flushes: cx.store.flushes(),
+            next: Step::Title,
+            size: 0,
+        });
+        request(EngineRequest::Save(SnapshotStep::Begin), cx);
+    }
+
+    fn end(&mut self, cx: &mut Cx<'_>) -> Option<(u64, VersionVector)> {
+        let saving = self.saving.take()?;
+        self.is_required = false;
+        self.size = saving.size;
+        self.flushes = saving.flushes;
+        if let Some((before, _)) = self.covered.take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER) {
+            request(EngineRequest::Trim(before + 1), cx);
+        }
+        Some((saving.mark.position, saving.version))
+    }
+}

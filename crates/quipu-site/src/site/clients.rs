@@ -1,0 +1,187 @@
+//! The methods with which the host runs the commands of its clients at the right site. `home/` implements them.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use quipu_crdt::NodeName;
+use quipu_store::Command;
+
+use super::Site;
+use crate::home::executor::{self, Guard};
+use crate::home::readiness::HomeState;
+use crate::home::routing::{self, Place};
+use crate::home::{Withdrawal, escrow, watch};
+use crate::protocol::{Effect, Now, Task};
+use crate::replica::{Cx, Refusal};
+use crate::wal::Wal;
+
+impl Site {
+    /// Returns the reason for which a command is refused, if there is one. `grows` is true if it can need more memory.
+    #[inline]
+    pub fn refusal(&self, grows: bool) -> Option<Refusal> {
+        self.replica.refusal(grows)
+    }
+
+    /// Returns true if some commands may have to run at another site, or later.
+    #[inline]
+    pub const fn may_forward(&self) -> bool {
+        self.homes.readiness.may_forward(&self.store, &self.replica)
+    }
+
+    /// Returns the place at which a command runs, in the selected database. With `reads_here`, reading commands run everywhere.
+    pub fn place(&self, command: &Command, arguments: &[&[u8]], reads_here: bool) -> Place {
+        routing::place(&self.store, command, arguments, reads_here)
+    }
+
+    /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
+    pub fn place_of(&self, key: &[u8], decides: bool, is_bound: bool) -> Place {
+        routing::place_of(&self.store, key, decides, is_bound)
+    }
+
+    /// Returns true if commands with this place can run here and now.
+    pub fn is_here(&self, place: &Place) -> bool {
+        self.homes.readiness.is_here(place, &self.store, &self.replica)
+    }
+
+    /// Returns the error for a command that a script or a transaction cannot run here, because its keys have another home.
+    pub fn refuse_elsewhere(&self, command: &Command, arguments: &[&[u8]]) -> Option<String> {
+        self.homes.readiness.refusal(command, arguments, &self.store, &self.replica)
+    }
+
+    /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.
+    pub fn watch_digest(&mut self, name: &[u8]) -> [u8; 20] {
+        watch::digest(name, &mut self.store)
+    }
+
+    /// Returns true if a task fits beside the open requests. Otherwise the host must refuse it.
+    pub fn has_room_for(&self, task: &Task) -> bool {
+        self.homes.has_room_for(task)
+    }
+
+    /// Sends a task to its home, and returns the number of the request. [`Effect::Answer`] has the reply.
+    ///
+    /// # Errors
+    /// The name of the home, if it cannot be reached. The commands do not run then.
+    pub fn ask(&mut self, task: Task, now: Now) -> Result<u64, String> {
+        self.homes.ask(task, &mut self.store, &self.replica, &self.peers, now)
+    }
+
+    /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise returns the number of
+    /// the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
+    pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
+        self.homes.wait(task, &mut self.store, &self.replica, &self.peers, now)
+    }
+
+    /// Serves the blocked clients for whom there are elements now.
+    pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
+        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        self.homes.serve_blocked(&self.peers, cx);
+    }
+
+    /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an element that is on its
+    /// way, or an empty reply. Otherwise there is none.
+    pub fn end_waiting(&mut self, number: u64) -> bool {
+        self.homes.withdraw(number, Withdrawal::TimedOut, &mut self.store, &self.replica);
+        self.homes.requests.home_of(number).is_some_and(|home| self.is_reachable(home.as_str()))
+    }
+
+    /// Notes that the client of a request has gone.
+    pub fn abandon(&mut self, number: u64) {
+        self.homes.withdraw(number, Withdrawal::Cancelled, &mut self.store, &self.replica);
+    }
+
+    /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
+    /// that was moved to another list stays there, where programs look for unfinished work.
+    pub fn put_back(&mut self, task: &Task, reply: &[u8]) {
+        executor::put_back(task, reply, &mut self.store);
+    }
+
+    /// Returns the number of clients of all sites that wait here for elements.
+    pub fn waiting_clients(&self) -> usize {
+        self.homes.blocked.len()
+    }
+
+    /// Returns true if buyers of a stock wait for other sites.
+    pub fn has_buyers(&self) -> bool {
+        self.homes.escrow.has_buyers()
+    }
+
+    /// Sets what users may do. `None` allows everything.
+    pub fn set_guard(&mut self, guard: Option<Arc<dyn Guard>>) {
+        self.homes.executor.set_guard(guard);
+    }
+
+    /// Lowers the limit of the reply to a request that runs here, in bytes.
+    pub fn limit_replies(&mut self, bytes: usize) {
+        self.homes.executor.limit_replies(bytes);
+    }
+
+    /// Returns the state of each site that is a home.
+    pub fn home_states(&self) -> BTreeMap<&str, HomeState> {
+        self.homes.readiness.states(&self.store, &self.peers)
+    }
+
+    /// Notes that the data directory may lack changes that other sites have. Call it before the first tick. As a home, the site then
+    /// decides nothing until it has caught up with every member.
+    pub fn note_behind(&mut self) {
+        if !self.only_reads() {
+            self.homes.readiness.note_behind(&mut self.store);
+        }
+    }
+
+    /// Returns true from [`Site::note_behind`] until the site has caught up.
+    pub const fn is_behind(&self) -> bool {
+        self.homes.readiness.is_behind()
+    }
+
+    /// Notes whether the next start would call [`Site::note_behind`]. Meanwhile, other sites may have results that the WAL lacks.
+    pub const fn note_marked(&mut self, is_marked: bool) {
+        self.replica.holdback.note_marked(is_marked);
+    }
+
+    /// Returns true if the site can pass its homes on although its WAL cannot be written: it may send all its frames.
+    pub fn can_move_unlogged(&self, wal: &impl Wal) -> bool {
+        self.replica.holdback.allows_unwritten(wal)
+            && self.homes.readiness.decides(&self.store, &self.replica)
+    }
+
+    /// Moves the homes of this site, which stops, to the linked member that has most of its WAL. Returns the name of that site.
+    pub fn hand_over(&mut self, now: Now) -> Option<NodeName> {
+        let now = self.read_clock(now);
+        self.take_over(now);
+        self.homes.readiness.hand_over(&mut self.store, &self.replica, &self.peers, now)
+    }
+
+    /// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.
+    pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
+        escrow::give_stocks_away(cells, &mut self.store, &self.peers)
+    }
+
+    /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the home has already taken one
+    /// still get it. The others get no answer.
+    pub fn recall_requests(&mut self) {
+        self.homes.recall(&mut self.store, &self.replica);
+    }
+
+    /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result yet: true if its home is
+    /// linked. A home may have taken elements for these requests.
+    pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
+        self.homes.requests.undrained().map(|home| home == self.name() || self.peers.is_linked(home))
+    }
+
+    /// Executes no further requests of other sites. Their results could not leave this site before it stops.
+    pub const fn close_to_requests(&mut self) {
+        self.homes.close();
+    }
+
+    /// Returns the encoded requests that were sent and have no result, for the next start. Returns `None` if there are none.
+    pub fn save_orphans(&self) -> Option<Vec<u8>> {
+        self.homes.orphans.save(&self.homes.requests, self.store.id())
+    }
+
+    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if the bytes are damaged.
+    pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
+        self.homes.orphans.adopt(bytes, wal.end())
+    }
+}

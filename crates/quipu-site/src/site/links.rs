@@ -1,0 +1,230 @@
+//! Links: their beginning and end, what they send, and the part that each received message goes to.
+
+use quipu_crdt::{NodeName, wire};
+use quipu_store::OLDEST;
+
+use super::Site;
+use crate::clock::READINGS;
+use crate::home::escrow::Demand;
+use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Trust};
+use crate::replica::Cx;
+use crate::replication::{Backlog, Heartbeat, Peer};
+use crate::wal::Wal;
+
+impl Site {
+    /// Returns the first message to another site. `challenge` is random, and `proof` answers the other end's challenge.
+    pub fn hello(&mut self, challenge: u128, proof: Vec<u8>) -> Hello {
+        Hello {
+            site: self.name().to_string(),
+            incarnation: self.store.id(),
+            cluster: self.cluster(),
+            address: self.replica.settings.address.clone(),
+            challenge,
+            proof: proof.into(),
+            formats: (OLDEST, self.replica.settings.format),
+            directory: self.store.directory(),
+        }
+    }
+
+    /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
+    ///
+    /// # Errors
+    /// The reason for which the sites cannot be linked.
+    pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
+        let is_joining = self.cluster() == 0;
+        let is_new = self.peers.link(theirs, &mut self.store, &self.replica)?;
+        if is_new {
+            self.snapshots.rejoin.link(NodeName::new(&theirs.site), is_joining);
+        }
+        Ok(is_new)
+    }
+
+    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A world that sends all messages in order has none.
+    pub fn note_backlog(&mut self, name: NodeName, backlog: Backlog) {
+        self.peers.update(name, |peer| peer.note_backlog(backlog));
+    }
+
+    /// Notes that a site counts as alive now, although a script at either end keeps its heartbeats from arriving.
+    pub fn note_alive(&mut self, name: NodeName) {
+        self.peers.update(name, |peer| peer.note_alive(self.store.now()));
+    }
+
+    /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.
+    pub const fn take_withheld(&mut self) -> bool {
+        self.replica.holdback.take_withheld()
+    }
+
+    /// Returns true if results of requests wait until the WAL has them.
+    pub fn has_unwritten_results(&self, wal: &impl Wal) -> bool {
+        self.replica.holdback.has_unwritten_results(wal)
+    }
+
+    /// Returns true if the WAL has sales or transfers of stocks that are not on disk.
+    pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
+        self.replica.holdback.has_unsynced_escrow(wal)
+    }
+
+    /// Returns true if the WAL is not written up to its end yet, and a heartbeat must follow once it is.
+    pub const fn has_unconfirmed(&self) -> bool {
+        self.replica.confirmed.is_behind()
+    }
+
+    /// Returns what is known of another site.
+    pub fn peer(&self, name: NodeName) -> Option<&Peer> {
+        self.peers.get(name)
+    }
+
+    /// Returns all other sites that were linked since the start.
+    pub fn peers(&self) -> impl Iterator<Item = (NodeName, &Peer)> {
+        self.peers.iter()
+    }
+
+    /// Returns true if a site is this one, or is linked and not silent.
+    pub fn is_reachable(&self, site: &str) -> bool {
+        self.peers.is_reachable(site, &self.store)
+    }
+
+    /// Returns the members that were not linked since the start.
+    pub fn absent_since_start(&self) -> impl Iterator<Item = NodeName> {
+        self.membership.others().iter().copied().filter(|name| self.peer(*name).is_none())
+    }
+
+    /// Returns the sites for which this one writes an older format than it could: they run an older release, or are not linked.
+    pub fn outdated(&self) -> &[NodeName] {
+        if self.store.format() < self.replica.settings.format { self.membership.outdated() } else { &[] }
+    }
+
+    pub(super) fn unlink(&mut self, name: NodeName) {
+        // The next tick knows whether the site is still a member.
+        self.store.allow_flush(false);
+        self.store.note_linked(name.as_str(), false);
+        self.homes.unlink(name, &mut self.store);
+        self.replica.clock.unlink(name);
+        self.snapshots.unlink(name);
+        self.peers.update(name, |peer| peer.unlink(self.store.now()));
+    }
+
+    /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
+    pub(super) fn send(
+        &mut self,
+        name: NodeName,
+        room: usize,
+        wal: &mut dyn Wal,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), Reason> {
+        let takes_readings = self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
+        let Self { store, replica, peers, snapshots, homes, .. } = self;
+        let cx = &mut Cx { store, replica, wal, now, out };
+        if takes_readings && let Some(reading) = cx.replica.clock.next_reading(name) {
+            cx.send(name, &Message::Clock(reading));
+        }
+        cx.commit();
+        let version = wire::encode(&cx.replica.confirmed.advance(cx.store, cx.wal));
+        let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
+        let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else { return Ok(()) };
+        if peer.gets_snapshot() {
+            return peer.send_snapshot(name, room, cx);
+        }
+        if may_request_snapshot && cx.replica.requests_snapshot(peer.reported(), now) {
+            cx.send(name, &Message::Stuck);
+        }
+        peer.send_heartbeat(name, &version, cx);
+        let backlog = peer.backlog();
+        snapshots.rejoin.send(name, snapshots.is_receiving(), peers, cx);
+        if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, cx)) {
+            if !backlog.has_requests {
+                peers.send_read_keys(name, cx);
+                homes.send_requests(name, cx);
+            }
+            homes.judge_buyers(peers, cx);
+            homes.escrow.send(name, cx);
+        }
+        Ok(())
+    }
+
+    /// Receives a message of a linked site.
+    pub(super) fn receive(
+        &mut self,
+        name: NodeName,
+        message: &[u8],
+        wal: &mut dyn Wal,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), Reason> {
+        let decode = |version: &[u8]| wire::decode(version).map_err(Reason::damaged);
+        let Self { store, replica, peers, snapshots, homes, .. } = self;
+        let cx = &mut Cx { store, replica, wal, now, out };
+        match Message::decode(message).ok_or(()).map_err(Reason::damaged)? {
+            Message::Heartbeat { incarnation, version, time, sent, arrived } => {
+                let heartbeat = Heartbeat { incarnation, version: decode(version)?, time, sent, arrived };
+                self.receive_heartbeat(name, heartbeat, wal, now, out);
+            }
+            Message::Frame(frame) => cx.learn(frame.to_vec())?,
+            Message::Absent { time, members } => peers.update(name, |peer| peer.note_absent(time, &members)),
+            Message::Problem(problem) => cx.show(name, problem.to_owned()),
+            Message::Stuck => peers.update(name, |peer| {
+                if peer.is_linked() && !peer.gets_snapshot() && !cx.replica.is_loading() {
+                    peer.begin_snapshot(name, &format!("{name} missed a FLUSHALL"), cx);
+                }
+            }),
+            Message::Published { channel, payload } => {
+                out.push(Effect::Publish { channel: channel.to_vec(), payload: payload.to_vec() });
+            }
+            Message::Subscribers(counts) => {
+                let counts =
+                    counts.into_iter().map(|(is_pattern, name, count)| (is_pattern, name.to_vec(), count));
+                out.push(Effect::Subscribers(name, counts.collect()));
+            }
+            Message::Clock(reading) => self.receive_reading(name, reading),
+            Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
+            Message::ReadKeys(keys) => cx.store.note_read_elsewhere(&keys),
+            Message::MissingValue(key) if !cx.replica.is_loading() => cx.store.write_out(key),
+            Message::MissingValue(_) => {}
+            Message::Requests { incarnation, version, before, requests } => {
+                let version = decode(version)?;
+                // An earlier incarnation has no clients any more.
+                if peers.get(name).is_some_and(|peer| peer.writes_as(incarnation)) {
+                    homes.receive((incarnation, before), version, requests, peers, cx.store);
+                }
+            }
+            Message::EscrowRequest { stock, number, needed, more } => {
+                homes.receive_demand(name, stock, Demand { number, needed, more }, cx);
+            }
+            Message::EscrowGrant { stock, number, version } => {
+                homes.escrow.note_grant(name, stock, number, decode(version)?)
+            }
+            Message::SnapshotHead(head) => {
+                snapshots.receive_head(name, head, peers, cx).map_err(Reason::damaged)?
+            }
+            Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk).map_err(Reason::damaged)?,
+            Message::SnapshotEnd(version) => snapshots.receive_end(name, decode(version)?, peers, cx)?,
+        }
+        self.open_if_complete();
+        Ok(())
+    }
+
+    fn receive_heartbeat(
+        &mut self,
+        name: NodeName,
+        heartbeat: Heartbeat,
+        wal: &mut dyn Wal,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        // A site that sends no readings always uses its host clock.
+        if self.exchanges_readings(name) == Some(false) {
+            let Heartbeat { time, sent, arrived: echo, .. } = heartbeat;
+            let trust = Trust::Unconfirmed;
+            self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
+        }
+        self.homes.readiness.note_heartbeat(name, heartbeat.incarnation, &heartbeat.version, &self.store);
+        let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
+        self.peers.receive_heartbeat(name, heartbeat, cx);
+    }
+
+    /// Returns whether both this site and a known peer have a release with clock readings.
+    fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
+        self.peer(name).map(|peer| peer.reads().min(self.replica.settings.format) >= READINGS)
+    }
+}

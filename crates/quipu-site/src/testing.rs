@@ -1,0 +1,207 @@
+//! A site with a WAL and a clock, for the tests of all layers.
+
+use std::cell::Cell;
+use std::ops::{Deref, DerefMut};
+
+use quipu_crdt::{ReplicaId, VersionVector, wire};
+use quipu_store::{Frame, RESERVED, Replies, Reply, Store};
+use serde_bytes::{ByteBuf, Bytes};
+
+use crate::replica::Cx;
+use crate::{Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal};
+
+thread_local! {
+    /// The number of looks at a task or a blocked client.
+    pub(crate) static WORK: Cell<u64> = const { Cell::new(0) };
+}
+
+pub(crate) fn count_work() {
+    WORK.set(WORK.get() + 1);
+}
+
+/// A WAL in memory that counts its reads, and can have faults.
+#[derive(Default)]
+pub(crate) struct TestWal {
+    pub(crate) memory: MemoryWal,
+    pub(crate) reads: usize,
+    /// The end of the written part, unless everything is written at once.
+    pub(crate) written: Option<u64>,
+    /// The position of a frame that cannot be read.
+    pub(crate) damaged: Option<u64>,
+}
+
+impl Wal for TestWal {
+    fn begin(&self) -> u64 {
+        self.memory.begin()
+    }
+
+    fn end(&self) -> u64 {
+        self.memory.end()
+    }
+
+    fn written(&self) -> u64 {
+        self.written.unwrap_or(self.end())
+    }
+
+    fn read(&mut self, position: u64) -> Option<Entry<'_>> {
+        self.reads += 1;
+        self.memory.read(position).filter(|_| self.damaged != Some(position))
+    }
+
+    fn append(&mut self, frame: Frame, now: u64) {
+        self.memory.append(frame, now);
+    }
+}
+
+/// The world of one site.
+pub(crate) struct Host {
+    pub(crate) site: Site,
+    pub(crate) wal: TestWal,
+    pub(crate) now: Now,
+    /// The effects of direct calls of the site's parts.
+    pub(crate) out: Vec<Effect>,
+}
+
+impl Host {
+    /// Creates a site with 20 keys of its own.
+    pub(crate) fn new(name: &str) -> Self {
+        let mut store = store(name, 1);
+        (0..20).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} value")));
+        Self::open(store, Settings::new(name), 7)
+    }
+
+    pub(crate) fn open(store: Store, settings: Settings, seed: u64) -> Self {
+        let site = Site::open(store.into(), Settings { chunk: 100, ..settings }, seed);
+        Self { site, wal: TestWal::default(), now: Now::default(), out: Vec::new() }
+    }
+
+    /// Sets all clocks.
+    pub(crate) fn at(&mut self, millis: u64) -> &mut Self {
+        self.now = Now { wall: millis, steady: millis };
+        self.store.set_time(millis);
+        self
+    }
+
+    pub(crate) fn cx(&mut self) -> Cx<'_> {
+        self.parts().0
+    }
+
+    /// Returns the context of a step, and the parts that a test may call with it.
+    pub(crate) fn parts(&mut self) -> (Cx<'_>, &mut crate::home::Homes, &crate::replication::Peers) {
+        let Site { store, replica, homes, peers, .. } = &mut self.site;
+        (Cx { store, replica, wal: &mut self.wal, now: self.now, out: &mut self.out }, homes, peers)
+    }
+
+    pub(crate) fn call(&mut self, line: &str) -> Reply {
+        call(&mut self.store, line)
+    }
+
+    pub(crate) fn decides(&self) -> bool {
+        self.homes.readiness.decides(&self.store, &self.replica)
+    }
+
+    pub(crate) fn add_member(&mut self, name: &str) {
+        self.store.execute(&[b"HSET", RESERVED, name.as_bytes(), b"there"], &mut Replies::default());
+    }
+
+    /// Begins a link to a site of this cluster that does not run, and returns its incarnation.
+    pub(crate) fn link_to(&mut self, name: &str, cluster: u64) -> ReplicaId {
+        let hello = Hello { cluster, ..Self::new(name).hello(0, Vec::new()) };
+        assert_eq!(self.link(&hello), Ok(true));
+        hello.incarnation
+    }
+
+    /// Links two sites at both ends, unless they are linked.
+    pub(crate) fn connect(&mut self, other: &mut Self) {
+        let hellos = [self.hello(0, Vec::new()), other.hello(0, Vec::new())];
+        assert_eq!(self.link(&hellos[1]).unwrap(), other.link(&hellos[0]).unwrap());
+    }
+
+    pub(crate) fn step(&mut self, input: Input<'_>) -> Vec<Effect> {
+        let mut out = Vec::new();
+        self.site.step(input, &mut self.wal, self.now, &mut out);
+        out
+    }
+
+    /// Takes a step, and saves the snapshot that it begins.
+    pub(crate) fn step_and_save(&mut self, input: Input<'_>) -> Vec<Effect> {
+        let mut out = self.step(input);
+        while self.is_snapshotting() {
+            out.extend(self.step(Input::SnapshotRoom));
+            if let Some(Effect::Snapshot(SnapshotStep::End(position))) = out.last() {
+                self.step(Input::SnapshotSaved(*position, Some(1)));
+            }
+        }
+        out
+    }
+
+    /// Returns the messages for a link with this much room.
+    pub(crate) fn send(&mut self, to: &str, room: usize) -> Vec<Vec<u8>> {
+        let message = |effect| match effect {
+            Effect::Send(_, message) => Some(message),
+            Effect::Unlink(_, reason) => panic!("{reason:?}"),
+            _ => None,
+        };
+        self.step(Input::Room(to.into(), room)).into_iter().filter_map(message).collect()
+    }
+
+    pub(crate) fn receive(&mut self, from: &str, messages: &[Vec<u8>]) {
+        messages.iter().for_each(|message| _ = self.step(Input::Received(from.into(), message)));
+    }
+
+    /// Ticks, and delivers what the site then sends to another one. Returns these messages.
+    pub(crate) fn tick_towards(&mut self, other: &mut Self) -> Vec<Vec<u8>> {
+        self.step(Input::Tick);
+        let messages = self.send(other.name().as_str(), 1 << 20);
+        other.receive(self.name().as_str(), &messages);
+        messages
+    }
+
+    /// Receives a heartbeat of a site whose wall clock shows `time`.
+    pub(crate) fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector, time: u64) {
+        let version = wire::encode(version);
+        let version = Bytes::new(&version);
+        let heartbeat = Message::Heartbeat { incarnation, version, time, sent: self.now.steady, arrived: 0 };
+        self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
+    }
+
+    pub(crate) fn learn(&mut self, frames: impl IntoIterator<Item = Frame>) {
+        frames.into_iter().for_each(|frame| self.cx().learn(frame.bytes).unwrap());
+    }
+}
+
+impl Deref for Host {
+    type Target = Site;
+
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl DerefMut for Host {
+    fn deref_mut(&mut self) -> &mut Site {
+        &mut self.site
+    }
+}
+
+pub(crate) fn store(name: &str, incarnation: u64) -> Store {
+    Store::new(ReplicaId::new(name.into(), incarnation), 7)
+}
+
+pub(crate) fn call(store: &mut Store, line: &str) -> Reply {
+    let mut replies = Replies::default();
+    store.execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+    replies.take().remove(0)
+}
+
+/// Executes a command, and returns the frames since the last commit.
+pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
+    call(store, line);
+    store.take_frames().collect()
+}
+
+/// Returns the task of one command.
+pub(crate) fn task(line: &str) -> Task {
+    let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
+    Task { key: args[1].clone(), commands: vec![args], ..Task::default() }
+}
