@@ -10,13 +10,16 @@ use crate::world::World;
 const RIGHT: i64 = 500;
 const MAX_ERROR: u64 = 3000;
 
+/// Time between two rounds, in milliseconds.
+const ROUND: u64 = 250;
+
 /// Errors of a wrong clock, in milliseconds.
 const WRONG: [i64; 4] = [20_000, 50_000, 3_600_000, 86_400_000];
 
 /// The time before which no clock can be, in milliseconds.
 const BEGIN: u64 = 100_000_000;
 
-/// A key, and the true time at which it expires.
+/// A key, and the time at which it should expire.
 type Written = (String, u64);
 
 impl World {
@@ -116,8 +119,14 @@ impl World {
             if self.site(at).is_clock_unverified() || self.site(at).is_loading() {
                 continue;
             }
-            let time = self.site(at).store.now();
-            if time.abs_diff(self.now) > MAX_ERROR {
+            let store = &self.site(at).store;
+            let (time, lag) = (store.now(), store.lag());
+            // A new home goes on from the time of the previous one. A move takes two rounds, and adds two to the epoch.
+            if lag > MAX_ERROR + ROUND * store.epoch() {
+                return Err(format!("s{at} follows a home that was behind by {lag} ms"));
+            }
+            let expected = time.clamp(self.now - lag, self.now);
+            if time.abs_diff(expected) > MAX_ERROR {
                 return Err(format!("s{at} uses the time {time} at {}", self.now));
             }
             if self.rng.u8(..8) == 0 {
@@ -125,10 +134,10 @@ impl World {
                     (format!("xc{}", written.len()), [5_000, 15_000, 600_000][self.rng.usize(..3)]);
                 self.call(at, &format!("SET {key} v PX {ttl}"));
                 self.sync(at);
-                written.push((key, self.now + ttl));
+                written.push((key, expected + ttl));
             }
         }
-        self.now += 250;
+        self.now += ROUND;
         self.running().into_iter().for_each(|at| self.round(at));
         while self.deliver() {}
         Ok(())
