@@ -8,7 +8,7 @@
 //! ```
 //! use quipu_crdt::{NodeName, ReplicaId};
 //! use quipu_site::{Effect, Input, MemoryWal, Now, Settings, Site};
-//! use quipu_store::{Replies, Store};
+//! use quipu_store::{Database, Replies, Store, execute};
 //!
 //! let site = |name: &str| {
 //!     let store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
@@ -19,7 +19,7 @@
 //! assert_eq!((paris.link(&hello.1), tokyo.link(&hello.0)), (Ok(true), Ok(true)));
 //!
 //! // Commands go straight to the store. The link then offers room, and the site says what to send.
-//! paris.store.execute(&[b"INCR", b"likes"], &mut Replies::default());
+//! execute(&mut paris.store, Database::STORED, &[b"INCR", b"likes"], &mut Replies::default());
 //! let (mut wals, mut effects) = ([MemoryWal::default(), MemoryWal::default()], Vec::new());
 //! paris.step(Input::Room("tokyo".into(), 1 << 20), &mut wals[0], Now::default(), &mut effects);
 //! for effect in effects {

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 
 use quipu_crdt::{ReplicaId, VersionVector, wire};
-use quipu_store::{Frame, RESERVED, Replies, Reply, Store};
+use quipu_store::{Database, Frame, Replies, Reply, Store, execute};
 use serde_bytes::{ByteBuf, Bytes};
 
 use crate::replica::Cx;
@@ -66,7 +66,7 @@ impl Host {
     /// Creates a site with 20 keys of its own.
     pub(crate) fn new(name: &str) -> Self {
         let mut store = store(name, 1);
-        (0..20).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} value")));
+        (0..20).for_each(|key| _ = call(&mut store, Database::STORED, &format!("SET {name}{key} value")));
         Self::open(store, Settings::new(name), 7)
     }
 
@@ -93,7 +93,7 @@ impl Host {
     }
 
     pub(crate) fn call(&mut self, line: &str) -> Reply {
-        call(&mut self.store, line)
+        call(&mut self.store, Database::STORED, line)
     }
 
     pub(crate) fn decides(&self) -> bool {
@@ -101,7 +101,7 @@ impl Host {
     }
 
     pub(crate) fn add_member(&mut self, name: &str) {
-        self.store.execute(&[b"HSET", RESERVED, name.as_bytes(), b"there"], &mut Replies::default());
+        self.store.write_reserved(name.as_bytes(), b"there");
     }
 
     /// Begins a link to a site of this cluster that does not run, and returns its incarnation.
@@ -188,15 +188,15 @@ pub(crate) fn store(name: &str, incarnation: u64) -> Store {
     Store::new(ReplicaId::new(name.into(), incarnation), 7)
 }
 
-pub(crate) fn call(store: &mut Store, line: &str) -> Reply {
+pub(crate) fn call(store: &mut Store, database: Database, line: &str) -> Reply {
     let mut replies = Replies::default();
-    store.execute(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+    execute(store, database, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
     replies.take().remove(0)
 }
 
 /// Executes a command, and returns the frames since the last commit.
 pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
-    call(store, line);
+    call(store, Database::STORED, line);
     store.take_frames().collect()
 }
 

@@ -1,12 +1,11 @@
 //! `store`: the keyspace of `quipu-store`, replicated between the nodes.
 
 use std::fmt::Write as _;
-use std::num::NonZeroU64;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, Wal};
-use quipu_store::{FORMAT, Frame, Replies, Reply as Answer, Store};
+use quipu_store::{Database, Frame, Replies, Reply as Answer, Store, execute};
 
 use super::settings::Settings as NodeSettings;
 use crate::message::{Change, ChangeKind, ErrorKind};
@@ -94,7 +93,7 @@ impl StoreNode {
     /// Executes a command.
     fn call(&mut self, words: &[&[u8]]) -> Answer {
         let mut replies = Replies::default();
-        self.site.store.execute(words, &mut replies);
+        execute(&mut self.site.store, Database::STORED, words, &mut replies);
         replies.take().pop().unwrap_or(Answer::Null)
     }
 
@@ -243,15 +242,7 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
             wal.append(frame, 0);
         }
     }
-    let settings = Settings {
-        address: me.node.to_string(),
-        peers: Vec::new(),
-        cluster: Some(NonZeroU64::MIN),
-        snapshot_after: u64::MAX,
-        snapshot_every: 0,
-        chunk: MESSAGE,
-        format: FORMAT,
-    };
+    let settings = Settings { chunk: MESSAGE, ..Settings::new(me.node.as_str()) };
     Site::open(Opened { store, waiting, last_snapshot: 0 }, settings, seed)
 }
 

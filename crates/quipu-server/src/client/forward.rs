@@ -94,7 +94,12 @@ impl Session {
             return Place::Everywhere;
         }
         let reads_here = self.reads_here || server.site.only_reads();
-        let place = server.site.place(command, &args[1..], reads_here);
+        let place = server.site.place(
+            server.site.store.database(self.database).unwrap_or(quipu_store::Database::STORED),
+            command,
+            &args[1..],
+            reads_here,
+        );
         server.site.store.select_all();
         place
     }

@@ -179,7 +179,8 @@ impl Caller for Client<'_> {
         if let Err(problem) = server.site.store.select(self.database) {
             return out.error(problem);
         }
-        if let Some(problem) = server.site.refuse_elsewhere(command, &args[1..]) {
+        let database = server.site.store.database(self.database).unwrap_or(quipu_store::Database::STORED);
+        if let Some(problem) = server.site.refuse_elsewhere(database, command, &args[1..]) {
             server.site.store.select_all();
             return out.error(&problem);
         }

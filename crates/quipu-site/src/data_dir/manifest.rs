@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io;
 
-use quipu_store::lean;
+use quipu_store::ordered;
 
 use super::{File, Files, read_from, replace};
 
@@ -105,7 +105,7 @@ impl Manifest {
         let names = files.list()?;
         let of = |kind: &str| {
             let mut positions: Vec<u64> = names.iter().filter_map(|name| position(name, kind)).collect();
-            lean::sort(&mut positions);
+            ordered::sort(&mut positions);
             positions
         };
         Ok(Self { snapshot: of("copy").pop(), segments: of("log"), ..Self::default() })

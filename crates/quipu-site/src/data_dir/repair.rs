@@ -5,7 +5,7 @@ use std::io;
 use std::num::NonZeroU64;
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{Cursor, FORMAT, Receipt, Store, keys_of};
+use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
 
 use super::manifest::{Manifest, file_name};
 use super::open::read_record;
@@ -162,7 +162,7 @@ impl<F: Files> Repair<'_, F> {
         if lacks_flush {
             self.done.keys.extend(store.names());
         }
-        self.done.keys.remove(quipu_store::RESERVED);
+        self.done.keys.remove(RESERVED);
         let settings =
             Settings { cluster: NonZeroU64::new(seed), format: store.format(), ..Settings::new("") };
         let mut site = Site::open(store.into(), settings, seed);

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_store::{Store, Wanted, lean};
+use quipu_store::{Store, Wanted, ordered, with_places};
 use serde_bytes::ByteBuf;
 
 use super::RequestId;
@@ -45,15 +45,12 @@ impl Blocked {
         store: &mut Store,
     ) {
         let Some(command) = task.waits().filter(|_| !self.has(id)) else { return };
-        if store.select(task.database).is_err() {
-            return;
-        }
-        if let Some(args) = store.with_places(command, &task.arguments()) {
+        let Ok(database) = store.database(task.database) else { return };
+        if let Some(args) = with_places(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
-        let wanted = store.wanted(command, &task.arguments());
-        store.select_all();
+        let wanted = Wanted::of(store, database, command, &task.arguments());
         self.last += 1;
         self.insert(self.last, BlockedClient { id, before, task, wanted }, escrow, store);
     }
@@ -77,7 +74,7 @@ impl Blocked {
         let client = self.clients.remove(&ticket)?;
         self.tickets.remove(&client.id);
         for (name, wanted) in &client.wanted {
-            store.end_wait(name);
+            store.watches.end_wait(name);
             let Some(kinds) = self.keys.get_mut(name) else { continue };
             if kinds.get_mut(wanted).is_some_and(|tickets| tickets.remove(&ticket) && tickets.is_empty()) {
                 kinds.remove(wanted);
@@ -94,12 +91,12 @@ impl Blocked {
     pub(super) fn follow_databases(&mut self, escrow: &mut Escrow, store: &mut Store) {
         for ticket in self.clients.keys().copied().collect::<Vec<_>>() {
             let Some(mut client) = self.take(ticket, store) else { continue };
-            if let (Some(command), Ok(())) = (client.task.waits(), store.select(client.task.database)) {
-                client.wanted = store.wanted(command, &client.task.arguments());
-                store.select_all();
+            if let (Some(command), Ok(database)) = (client.task.waits(), store.database(client.task.database))
+            {
+                client.wanted = Wanted::of(store, database, command, &client.task.arguments());
             }
             self.insert(ticket, client, escrow, store);
-            self.clients[&ticket].wanted.iter().for_each(|(name, _)| store.note_ready(name));
+            self.clients[&ticket].wanted.iter().for_each(|(name, _)| store.watches.note_ready(name));
         }
     }
 
@@ -136,7 +133,7 @@ impl Blocked {
     /// Returns the first ticket for each thing that clients want of a key.
     pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, Wanted)> {
         let kinds = self.keys.get(name).into_iter().flatten();
-        lean::collect(kinds.filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone()))))
+        ordered::collect(kinds.filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone()))))
     }
 
     /// Returns the first ticket of the clients that want this of a key.
@@ -149,7 +146,7 @@ impl Blocked {
         let tickets = self.keys.get(name).into_iter().flat_map(BTreeMap::values).flatten();
         let mut buyers: Vec<_> =
             tickets.filter_map(|ticket| Some((*ticket, self.task(*ticket)?.units()?))).collect();
-        lean::sort(&mut buyers);
+        ordered::sort(&mut buyers);
         buyers
     }
 
@@ -159,7 +156,7 @@ impl Blocked {
             if is_buyer {
                 escrow.note_buyer(name);
             }
-            store.await_key(name);
+            store.watches.await_key(name);
             self.keys.entry(name.clone()).or_default().entry(wanted.clone()).or_default().insert(ticket);
         }
         self.tickets.insert(client.id, ticket);

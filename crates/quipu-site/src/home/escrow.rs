@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quipu_crdt::{NodeName, VersionVector, wire};
-use quipu_store::Store;
+use quipu_store::{Store, give_stock, own_stocks, stock_of};
 use serde_bytes::Bytes;
 
 use crate::protocol::{EXTENDED_MESSAGES, Message, Task};
@@ -93,7 +93,7 @@ impl Escrow {
         let Some(round) = self.rounds.get_mut(name).filter(|round| round.is_over(peers, cx)) else {
             return Verdict::default();
         };
-        let stock = cx.store.stock(name);
+        let stock = stock_of(cx.store, name);
         let mut verdict = Verdict::default();
         let mut wanted: i64 = 0;
         for &(ticket, units) in buyers {
@@ -165,11 +165,11 @@ impl Round {
 /// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves this site.
 /// `has_buyers` is true if clients wait for the stock here, too.
 pub(super) fn grant(site: NodeName, stock: &[u8], demand: Demand, has_buyers: bool, cx: &mut Cx<'_>) {
-    let here = cx.store.stock(stock).here;
+    let here = stock_of(cx.store, stock).here;
     let needed = demand.needed.max(0);
     let count = here.min(needed.saturating_add(demand.more.min((here - needed) / 2).max(0)));
     let keeps = has_buyers && cx.name() < site;
-    if count > 0 && !keeps && cx.store.give_stock(stock, count, site.as_str()) {
+    if count > 0 && !keeps && give_stock(cx.store, stock, count, site.as_str()) {
         cx.commit();
     }
     let version = wire::encode(&cx.store.frontier());
@@ -178,19 +178,17 @@ pub(super) fn grant(site: NodeName, stock: &[u8], demand: Demand, has_buyers: bo
 }
 
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
-pub(super) fn refuse_at_once(task: &Task, store: &mut Store, peers: &Peers) -> Option<String> {
+pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<String> {
     let units = task.units().filter(|_| peers.reading(EXTENDED_MESSAGES).next().is_none())?;
-    store.select(task.database).ok()?;
-    let name = store.name_of(&task.key).into_owned();
-    store.select_all();
-    store.stock(&name).refusal(units, |_| false)
+    let name = store.database(task.database).ok()?.name_of(&task.key);
+    stock_of(store, &name).refusal(units, |_| false)
 }
 
 /// Transfers all units of the stocks at some cells of the store to another site. Returns false if none can take them.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
     let successor = peers.reading(EXTENDED_MESSAGES).max_by_key(|site| peers.get(*site).map(Peer::known));
-    let mut stocks = store.own_stocks(cells).into_iter();
-    stocks.all(|(name, units)| successor.is_some_and(|site| store.give_stock(&name, units, site.as_str())))
+    let mut stocks = own_stocks(store, cells).into_iter();
+    stocks.all(|(name, units)| successor.is_some_and(|site| give_stock(store, &name, units, site.as_str())))
 }
 
 #[cfg(test)]
@@ -205,12 +203,12 @@ mod tests {
     fn a_transfer_is_not_sent_before_it_is_on_disk() {
         let mut paris = Host::new("paris");
         paris.link_to("tokyo", 1);
-        paris.store.set_directories(vec![7]);
+        paris.store.directories.set_own(vec![7]);
         paris.call("QUIPU.STOCK ADD tickets 5");
         paris.step(Input::Tick);
         paris.wal.written = Some(paris.wal.end());
         grant("tokyo".into(), b"tickets", Demand { number: 1, needed: 2, more: 0 }, false, &mut paris.cx());
-        assert_eq!(paris.store.stock(b"tickets").here, 3);
+        assert_eq!(stock_of(&paris.store, b"tickets").here, 3);
         assert!(paris.site.replica.holdback.sendable(&paris.wal) < paris.wal.end());
         paris.wal.written = None;
         assert_eq!(paris.site.replica.holdback.sendable(&paris.wal), paris.wal.end());

@@ -3,12 +3,16 @@
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
-use quipu_store::{Caller, Command, Gauges, Output, Recording, Replies, Reply, Store, play};
+use quipu_store::key_spec::KeyRange;
+use quipu_store::{
+    Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store, execute, play,
+    run_function_command,
+};
 use serde_bytes::Bytes;
 
 use super::readiness::Readiness;
 use super::watch::is_digest;
-use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch, hands_out};
+use crate::protocol::{Effect, Message, READERS, Task, arg_slices, begins_batch};
 use crate::replica::Replica;
 use crate::replication::Peers;
 
@@ -73,7 +77,10 @@ impl Executor {
     ) -> Vec<u8> {
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
-            if watched.iter().any(|(name, digest)| !is_digest(digest) || store.digest(name) != *digest) {
+            if watched
+                .iter()
+                .any(|(name, digest)| !is_digest(digest) || quipu_store::digest(store, name) != *digest)
+            {
                 return record(Recording::null_array);
             }
             reply.array(task.commands.len());
@@ -116,9 +123,13 @@ pub(crate) fn put_back(task: &Task, reply: &[u8], store: &mut Store) {
         }
         (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
     };
-    if let Some(args) = addition.filter(|_| store.select(task.database).is_ok()) {
-        store.execute(&args.iter().map(Vec::as_slice).collect::<Vec<_>>(), &mut Replies::default());
-        store.select_all();
+    if let (Some(args), Ok(database)) = (addition, store.database(task.database)) {
+        execute(
+            store,
+            database,
+            &args.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+            &mut Replies::default(),
+        );
     }
 }
 
@@ -156,23 +167,13 @@ fn texts(reply: &Reply) -> Vec<Vec<u8>> {
 
 /// Returns the command that adds again what another one has taken.
 fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
-    let name = args.first()?.to_ascii_lowercase();
-    let is = |arg: &&&[u8], end: &str| arg.eq_ignore_ascii_case(end.as_bytes());
-    let end = args.iter().rfind(|arg| is(arg, "left") || is(arg, "right"));
-    let command: &[u8] = match &name[..] {
-        _ if taken.is_empty() => return None,
-        b"spop" => b"SADD",
-        b"lpop" | b"blpop" => b"LPUSH",
-        b"lmpop" | b"blmpop" if end.is_some_and(|end| is(&end, "left")) => b"LPUSH",
-        b"rpop" | b"brpop" | b"lmpop" | b"blmpop" => b"RPUSH",
-        b"zpopmin" | b"zpopmax" | b"zmpop" | b"bzpopmin" | b"bzpopmax" | b"bzmpop" => b"ZADD",
-        _ => return None,
-    };
-    let names_key = name.starts_with(b"b") || name.ends_with(b"mpop");
-    let key = if names_key { taken.remove(0) } else { args[1].to_vec() };
+    let command = CommandSpec::find(args).filter(|_| !taken.is_empty())?;
+    let undo = command.undo(&args[1..])?;
+    // The reply names the key if the call can have several.
+    let key = if command.key_range != KeyRange::FIRST { taken.remove(0) } else { args[1].to_vec() };
     // What was taken last comes first, and a score before its member.
     taken.reverse();
-    Some([vec![command.to_vec(), key], taken].concat())
+    Some([vec![undo.as_bytes().to_vec(), key], taken].concat())
 }
 
 /// The caller of a task's commands, in place of the client.
@@ -196,27 +197,28 @@ impl Client<'_> {
     /// Executes a command, and appends its reply. If all replies would exceed the limit, it appends an error instead. What a
     /// command hands out is never dropped: it either does not run, or may exceed the limit.
     fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
-        if !self.has_memory_for(args) {
+        let command = CommandSpec::find(args);
+        if command.is_some_and(|command| command.grows) && !self.has_memory_for(args) {
             return reply
                 .error("OOM this transaction needs too much memory at the home: the command has not run");
         }
         let begin = reply.0.len();
-        if hands_out(args) {
+        if command.is_some_and(|command| command.hands_out(&args[1..])) {
             return if begin < self.limit { self.execute(args, reply) } else { reply.error(NOT_RUN) };
         }
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(args, reply)) {
             self.is_full = true;
-            let writes = Command::find(args).is_none_or(|command| command.writes);
-            reply.error(if writes { RAN_TOO_LARGE } else { TOO_LARGE });
+            reply.error(if command.is_none_or(|command| command.writes) { RAN_TOO_LARGE } else { TOO_LARGE });
         }
     }
 
-    /// Returns false if a command needs memory, and the earlier ones have taken far more than their arguments.
+    /// Returns false if the commands before this one have taken far more memory than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
-        let grows = || args.first().and_then(|name| Command::find(name)).is_some_and(|command| command.grows);
-        let allocated = self.guard.and_then(|guard| guard.gauges().allocated);
-        let Some(allocated) = allocated.filter(|_| grows()).map(|allocated| allocated()) else { return true };
+        let Some(allocated) = self.guard.and_then(|guard| guard.gauges().allocated).map(|count| count())
+        else {
+            return true;
+        };
         let ceiling = self.ceiling.get_or_insert(allocated + MAX_GROWTH);
         // An argument is also copied into the key and into the frame.
         *ceiling += args.iter().map(|arg| 4 * (arg.len() as u64 + 32)).sum::<u64>();
@@ -224,16 +226,16 @@ impl Client<'_> {
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        match Command::find(args) {
+        match CommandSpec::find(args) {
             Some(command) if command.is_script() && command.takes(args.len()) => {
-                match self.store.begin_script(command, &args[1..]) {
+                match Script::begin(self.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
                     Err(problem) => out.error(&problem),
                 }
             }
             Some(command) => self.call(command, args, out),
             None if args.first().is_some_and(|name| name.eq_ignore_ascii_case(b"function")) => {
-                self.store.function(&args[1..], out);
+                run_function_command(self.store, &args[1..], out);
             }
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
@@ -261,21 +263,21 @@ impl Caller for Client<'_> {
         self.store
     }
 
-    fn call(&mut self, command: &'static Command, args: &[&[u8]], out: &mut dyn Output) {
-        if self.replica.refusal(command.call_grows(args) && !self.store.allows_oom()).is_some() {
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
+        if self.replica.refusal(command.grows && !self.store.scripts.allows_oom()).is_some() {
             return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Some(problem) = self.refusal(args) {
             return out.error(&problem);
         }
-        if let Err(problem) = self.store.select(self.task.database) {
-            return out.error(problem);
-        }
-        match self.readiness.refusal(command, &args[1..], self.store, self.replica) {
+        let database = match self.store.database(self.task.database) {
+            Ok(database) => database,
+            Err(problem) => return out.error(problem),
+        };
+        match self.readiness.refusal(database, command, &args[1..], self.store, self.replica) {
             Some(problem) => out.error(&problem),
-            None => self.store.run(command, &args[1..], out),
+            None => quipu_store::run(self.store, database, command, &args[1..], out),
         }
-        self.store.select_all();
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
@@ -283,7 +285,10 @@ impl Caller for Client<'_> {
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        self.guard.map_or_else(|| self.store.allows(args), |guard| guard.allows(&self.task.user, args))
+        self.guard.map_or_else(
+            || CommandSpec::find(args).map(|_| true),
+            |guard| guard.allows(&self.task.user, args),
+        )
     }
 
     fn database(&self) -> usize {
@@ -320,6 +325,8 @@ impl Caller for Client<'_> {
 
 #[cfg(test)]
 mod tests {
+    use quipu_store::stock_of;
+
     use super::*;
     use crate::testing::{Host, task};
 
@@ -332,10 +339,10 @@ mod tests {
         let (cx, homes, peers) = paris.parts();
         let replies = [(); 2]
             .map(|()| homes.executor.run(&task, &homes.readiness, cx.store, cx.replica, peers, cx.out));
-        assert_eq!(paris.store.stock(b"k").here, 2);
+        assert_eq!(stock_of(&paris.store, b"k").here, 2);
         for reply in replies {
             paris.put_back(&task, &reply);
-            assert_eq!(paris.store.stock(b"k").here, 5);
+            assert_eq!(stock_of(&paris.store, b"k").here, 5);
         }
     }
 

@@ -181,8 +181,8 @@ impl Homes {
 
     /// Sorts all requests and blocked clients anew if a home has moved. A home that was away for a moment has forgotten them.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
-        if self.sorted_by != *cx.store.homes() {
-            self.sorted_by = cx.store.homes().clone();
+        if self.sorted_by != *cx.store.homes.all() {
+            self.sorted_by = cx.store.homes.all().clone();
             // The sites of these clients ask the new home.
             self.blocked.remove_if(cx.store, |client, store| is_elsewhere(&client.task, store, cx.replica));
             self.requests.reschedule(cx.store, cx.replica);

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
-use quipu_store::{Command, Forced, Store, lean};
+use quipu_store::{CommandSpec, Database, Forced, Store, ordered};
 
 use super::routing::{self, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now};
@@ -79,7 +79,7 @@ impl Readiness {
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
         let is_alone = members::others(store).is_empty() && (is_new || replica.settings.peers.is_empty());
         // Such moves come from the WAL.
-        store.take_forced();
+        store.homes.take_forced();
         Self {
             is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading() || replica.only_reads(),
             checked: (replica.is_loading(), false),
@@ -91,8 +91,8 @@ impl Readiness {
     pub(crate) fn note_behind(&mut self, store: &mut Store) {
         self.is_behind = true;
         self.is_ready = false;
-        store.take_forced();
-        store.note_restored();
+        store.homes.take_forced();
+        store.homes.note_restored();
     }
 
     /// Lets a read-only site serve its blocked clients. It decides nothing else.
@@ -129,7 +129,7 @@ impl Readiness {
 
     /// Lets the site decide as a home, if no other one can have decisions that it lacks.
     pub(crate) fn check(&mut self, others: &[NodeName], store: &mut Store, sources: Sources<'_>, now: Now) {
-        if let Some(forced) = store.take_forced() {
+        if let Some(forced) = store.homes.take_forced() {
             self.await_linked(forced, sources.peers);
         }
         let waited = now.steady.saturating_sub(*self.begun.get_or_insert(now.steady));
@@ -160,7 +160,7 @@ impl Readiness {
             return;
         }
         // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
-        if store.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open) {
+        if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open) {
             self.check(&members::others(store), store, sources, now);
         }
         // An earlier incarnation may have taken the home already, and passed it on.
@@ -216,14 +216,14 @@ impl Readiness {
 
     /// Returns true if the site can decide about the keys whose home it is, and about those without one.
     pub(crate) const fn decides(&self, store: &Store, replica: &Replica) -> bool {
-        (self.is_ready && !store.is_forced() || self.has_started && !store.is_home())
+        (self.is_ready && !store.homes.is_forced() || self.has_started && !store.homes.has_own())
             && !self.follows
             && !replica.clock.is_unverified()
     }
 
     #[inline]
     pub(crate) const fn may_forward(&self, store: &Store, replica: &Replica) -> bool {
-        (store.has_other_homes() || !self.is_ready || self.follows || store.is_forced())
+        (store.homes.has_others() || !self.is_ready || self.follows || store.homes.is_forced())
             && !replica.only_reads()
     }
 
@@ -238,12 +238,16 @@ impl Readiness {
     /// Returns the error for a command that a script or a transaction cannot run here.
     pub(crate) fn refusal(
         &self,
-        command: &Command,
+        database: Database,
+        command: &CommandSpec,
         arguments: &[&[u8]],
         store: &Store,
         replica: &Replica,
     ) -> Option<String> {
-        match self.may_forward(store, replica).then(|| routing::place(store, command, arguments, true))? {
+        match self
+            .may_forward(store, replica)
+            .then(|| routing::place(store, database, command, arguments, true))?
+        {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {
                 Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
@@ -260,7 +264,7 @@ impl Readiness {
             }
             if peers.is_reachable(site, store) { HomeState::Up } else { HomeState::Unreachable }
         };
-        lean::collect(home_sites(store).map(|site| (site, state(site))))
+        ordered::collect(home_sites(store).map(|site| (site, state(site))))
     }
 
     /// Makes a new home wait for what the linked sites have reported. Their own latest changes do not count: an old home with a full
@@ -280,7 +284,7 @@ impl Readiness {
         &self,
         others: &[NodeName],
         awaits_absent: bool,
-        store: &mut Store,
+        store: &Store,
         sources: Sources<'_>,
     ) -> Vec<NodeName> {
         let peers = sources.peers;
@@ -312,7 +316,7 @@ impl Readiness {
 
     /// Returns true if only other sites are homes, and this one has what they had. A later move brings all their decisions along.
     fn has_all_of_homes(&self, store: &Store) -> bool {
-        store.has_other_homes()
+        store.homes.has_others()
             && !self.has_lost_changes(store)
             && home_sites(store).all(|site| self.has_all_of(NodeName::new(site), store))
     }
@@ -336,7 +340,7 @@ impl Readiness {
 
 /// Returns the site of each home.
 fn home_sites(store: &Store) -> impl Iterator<Item = &str> {
-    store.homes().values().map(|home| home.site.as_str()).filter(|site| !site.is_empty())
+    store.homes.all().values().map(|home| home.site.as_str()).filter(|site| !site.is_empty())
 }
 
 #[cfg(test)]

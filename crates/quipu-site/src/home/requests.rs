@@ -77,7 +77,7 @@ impl Request {
     /// Returns the task for this site's present version, unless the request is withdrawn.
     fn current_task(&self, store: &Store) -> Option<Task> {
         let mut task = self.withdrawal.is_none().then(|| self.task.clone())?;
-        if !large_keys(&task).map(|name| store.changes_of(name)).eq(self.changes.iter().copied()) {
+        if !large_keys(&task).map(|name| store.watches.changes_of(name)).eq(self.changes.iter().copied()) {
             watch::settle(&mut task, false);
         }
         Some(task)
@@ -98,7 +98,7 @@ impl Requests {
             repeat: 0,
             waits: task.waits().is_some(),
             withdrawal: None,
-            changes: large_keys(&task).map(|name| store.watch(name)).collect(),
+            changes: large_keys(&task).map(|name| store.watches.watch(name)).collect(),
             task,
         };
         if !request.waits {
@@ -188,7 +188,7 @@ impl Requests {
             }
             self.incarnation = Some(cx.store.id());
         }
-        for (serial, reply) in cx.store.take_results() {
+        for (serial, reply) in cx.store.answers.take_results() {
             if let Some(number) = self.sent.get(&serial) {
                 self.end(*number, reply, blocked, cx);
             }
@@ -292,7 +292,7 @@ impl Requests {
             self.sent.remove(&serial);
         }
         blocked.remove((self.incarnation.unwrap_or_else(|| store.id()), number), store);
-        large_keys(&request.task).for_each(|name| store.unwatch(name));
+        large_keys(&request.task).for_each(|name| store.watches.unwatch(name));
         Some(request)
     }
 }

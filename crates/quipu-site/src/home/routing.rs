@@ -1,6 +1,6 @@
 //! The place at which a command runs.
 
-use quipu_store::{Command, Store};
+use quipu_store::{CommandSpec, Database, Store};
 
 use crate::protocol::Task;
 use crate::replica::Replica;
@@ -38,10 +38,16 @@ impl Place {
 /// The error for commands that cannot run together.
 pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME lists them";
 
-/// Returns the place at which a command runs, in the selected database. With `reads_here`, reading commands run everywhere.
-pub(crate) fn place(store: &Store, command: &Command, arguments: &[&[u8]], reads_here: bool) -> Place {
-    let decides = command.runs_at_home(store, arguments);
-    if !decides && !store.has_prefixes() {
+/// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
+pub(crate) fn place(
+    store: &Store,
+    database: Database,
+    command: &CommandSpec,
+    arguments: &[&[u8]],
+    reads_here: bool,
+) -> Place {
+    let decides = command.needs_home(store, database, arguments);
+    if !decides && !store.homes.has_prefixes() {
         return Place::Everywhere;
     }
     let place = |key| place_of(store, key, decides, command.writes || !reads_here);
@@ -51,7 +57,7 @@ pub(crate) fn place(store: &Store, command: &Command, arguments: &[&[u8]], reads
 
 /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
 pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool) -> Place {
-    match store.home_of(key) {
+    match store.homes.home_of(key) {
         Some((prefix, home)) if !home.site.is_empty() && (decides || is_bound && !prefix.is_empty()) => {
             Place::Home { site: home.site.clone(), key: key.to_vec() }
         }
@@ -61,7 +67,7 @@ pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool)
 
 /// Returns the home of a task, if there is one.
 pub(super) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
-    let (prefix, home) = store.home_of(&task.key)?;
+    let (prefix, home) = store.homes.home_of(&task.key)?;
     let is_bound =
         !(home.site.is_empty() || prefix.is_empty() && task.waits_everywhere() || replica.only_reads());
     is_bound.then_some(home.site.as_str())

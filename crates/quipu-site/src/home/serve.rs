@@ -57,7 +57,7 @@ impl Homes {
         self.orphans.settle(peers, cx);
         self.positions.note(cx.wal.end(), cx.now);
         self.follow_moves(cx);
-        let has_work = cx.store.has_ready()
+        let has_work = cx.store.watches.has_ready()
             || self.blocked.is_stalled()
             || self.inboxes.values().any(Inbox::has_requests);
         if has_work && !cx.replica.is_loading() {
@@ -90,7 +90,7 @@ impl Homes {
                     }
                 }
                 if verdict.can_sell {
-                    cx.store.note_ready(&stock);
+                    cx.store.watches.note_ready(&stock);
                 }
             }
         }
@@ -180,7 +180,7 @@ impl Homes {
         } else {
             !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(id)
         };
-        if !is_for_us || cx.store.is_answered(id.0, id.1) {
+        if !is_for_us || cx.store.answers.is_answered(id.0, id.1) {
             return;
         }
         self.blocked.remove(id, cx.store);
@@ -198,13 +198,13 @@ impl Homes {
         while self.decides(cx)
             && let Some(name) = self.blocked.pop_stalled()
         {
-            cx.store.note_ready(&name);
+            cx.store.watches.note_ready(&name);
         }
-        while cx.store.has_ready() && !cx.replica.is_loading() {
-            if cx.store.take_swapped() {
+        while cx.store.watches.has_ready() && !cx.replica.is_loading() {
+            if cx.store.watches.take_swapped() {
                 self.blocked.follow_databases(&mut self.escrow, cx.store);
             }
-            for name in cx.store.take_ready() {
+            for name in cx.store.watches.take_ready() {
                 self.serve_key(&name, peers, cx);
             }
         }
@@ -216,7 +216,7 @@ impl Homes {
         while let Some((ticket, wanted)) = firsts.pop_first() {
             #[cfg(test)]
             crate::testing::count_work();
-            if !cx.store.offers(name, &wanted) {
+            if !wanted.is_offered(cx.store, name) {
                 continue;
             }
             // `XREAD` decides nothing, unless its key has a home.
@@ -229,7 +229,7 @@ impl Homes {
                 continue;
             }
             if let Some(client) = self.blocked.take(ticket, cx.store) {
-                self.serve_client(client, cx.store.lost(name, &wanted), peers, cx);
+                self.serve_client(client, wanted.lost(cx.store, name), peers, cx);
             }
             firsts.extend(self.blocked.first(name, &wanted).map(|ticket| (ticket, wanted)));
         }
@@ -240,7 +240,7 @@ impl Homes {
         let BlockedClient { id, before, task, .. } = client;
         let is_remote = id.0 != cx.store.id();
         if is_elsewhere(&task, cx.store, cx.replica)
-            || is_remote && (self.is_closed || cx.store.is_answered(id.0, id.1))
+            || is_remote && (self.is_closed || cx.store.answers.is_answered(id.0, id.1))
         {
             return;
         }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use quipu_crdt::{Lattice, VersionVector};
-use quipu_store::Store;
+use quipu_store::{Store, affects};
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, version_up_to};
@@ -71,8 +71,9 @@ pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
 
 /// Returns what a task needs to know about a watched key with this stored name.
 pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
-    let is_small = store.format() < FORMAT_BY_VERSION || store.lacks_value(name) || store.is_small(name);
-    if is_small { store.digest(name) } else { BY_VERSION }
+    let is_small =
+        store.format() < FORMAT_BY_VERSION || store.lacks_value(name) || quipu_store::is_small(store, name);
+    if is_small { quipu_store::digest(store, name) } else { BY_VERSION }
 }
 
 /// Returns the stored names of the keys that a task watches by version.
@@ -104,7 +105,7 @@ fn has_changed(names: &[&[u8]], version: &VersionVector, start: u64, cx: &mut Cx
         position = next;
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
-        if size > MAX_UNSEEN || frame.last > number && Store::affects(&frame.bytes, names) {
+        if size > MAX_UNSEEN || frame.last > number && affects(&frame.bytes, names) {
             return Some(true);
         }
         if frame.first <= number + 1 {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{Store, lean};
+use quipu_store::{Store, ordered};
 
 use crate::protocol::{EXTENDED_MESSAGES, MAX_CLOCK_SKEW, Message, Now};
 use crate::replica::{Cx, members};
@@ -47,7 +47,7 @@ struct Absence {
 }
 
 impl Absence {
-    fn new(store: &mut Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
+    fn new(store: &Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
         let now = store.now();
         let started = peers.begin_absences(now);
         let absent = members::others(store).into_iter().filter(|name| !peers.is_linked(*name));
@@ -61,7 +61,7 @@ impl Absence {
             }
         };
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
-        Self { since: lean::collect(absent.map(|name| (name, since(name)))), until }
+        Self { since: ordered::collect(absent.map(|name| (name, since(name)))), until }
     }
 
     /// Returns the time since which these members can have received nothing from any site, and the time that all linked sites have

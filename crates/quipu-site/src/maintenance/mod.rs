@@ -43,26 +43,26 @@ pub(crate) fn collect_garbage(others: &[NodeName], peers: &mut Peers, cx: &mut C
     // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site without a disk may have
     // nobody to ask, and a snapshot does not tell what the flush must leave.
     let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
-    cx.store.allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
+    cx.store.recent.allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
     if others.iter().all(|name| peers.get(*name).is_some()) {
         // A site can have flushed before it was forgotten, and return.
         let has_change = |author, number| peers.versions().all(|version| version.of(author) >= number);
-        cx.store.forget_recent(has_change, peers.versions().next().is_none());
+        cx.store.recent.forget(has_change, peers.versions().next().is_none());
     }
-    drop(cx.store.take_lazy_free());
+    drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
     cx.store.settle(&others.iter().copied().chain(peers.linked_names()).collect::<Vec<_>>());
-    if cx.store.has_ids() && !cx.replica.clock.is_unverified() {
+    if cx.store.keys.has_ids() && !cx.replica.clock.is_unverified() {
         cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));
     }
 }
 
 /// Drops the metadata that a read-only site does not need. Its expired keys are hidden, and disappear when a member removes them.
 pub(crate) fn collect_read_only(members: &[NodeName], cx: &mut Cx<'_>) {
-    drop(cx.store.take_read());
-    drop(cx.store.take_lazy_free());
+    drop(cx.store.keys.take_read());
+    drop(cx.store.keys.take_lazy_free());
     cx.store.settle(members);
-    if cx.store.has_ids() {
+    if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &VersionVector::default());
     }
 }
@@ -84,7 +84,7 @@ mod tests {
         let mut expired_after = |version: &VersionVector, wall, time| {
             paris.at(wall).hear(tokyo, version, time);
             paris.step(Input::Tick);
-            (paris.store.expired(0, wall).len(), paris.store.version())
+            (paris.store.keys.expired(0, wall).len(), paris.store.version())
         };
         // Tokyo's clock has passed the expiry, but a client there could still prolong it.
         let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
@@ -110,7 +110,7 @@ mod tests {
             paris.at(60_000).receive("tokyo", &[Message::Absent { time: 60_000, members }.encode()]);
             paris.hear(tokyo, &paris.store.version(), 60_000);
             paris.step(Input::Tick);
-            assert_eq!(paris.store.expiring() > 0, is_kept, "{since:?}");
+            assert_eq!(paris.store.keys.expiring() > 0, is_kept, "{since:?}");
         }
     }
 

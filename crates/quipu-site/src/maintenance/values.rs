@@ -82,7 +82,7 @@ impl MissingValues {
 }
 
 /// Returns the names of all members, if each of them is linked.
-fn linked_members(peers: &Peers, cx: &mut Cx<'_>) -> Option<Vec<NodeName>> {
+fn linked_members(peers: &Peers, cx: &Cx<'_>) -> Option<Vec<NodeName>> {
     let members: Vec<NodeName> =
         members::addresses(cx.store).keys().map(|name| NodeName::new(name)).collect();
     members.iter().all(|name| *name == cx.name() || peers.is_linked(*name)).then_some(members)

@@ -16,7 +16,7 @@ pub use engine::{EngineReply, EngineRequest, SnapshotStep, StoredMessage};
 pub use event::{CLOCKS_DIFFER, Effect, IN_SYNC, Input, Outcome, Reason};
 pub(crate) use message::EXTENDED_MESSAGES;
 pub use message::{Class, Divergence, Hello, Message, READERS};
+pub(crate) use task::arg_slices;
 pub use task::{Task, begins_batch};
-pub(crate) use task::{arg_slices, hands_out};
 pub(crate) use time::{MAX_CLOCK_SKEW, Trust};
 pub use time::{Now, Reading};

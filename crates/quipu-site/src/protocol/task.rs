@@ -1,8 +1,6 @@
 //! Tasks: the commands that a home runs for a client of any site.
 
-use std::collections::BTreeSet;
-
-use quipu_store::Command;
+use quipu_store::CommandSpec;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -33,7 +31,7 @@ impl Task {
     }
 
     /// Returns the command if it waits for an element.
-    pub(crate) fn waits(&self) -> Option<&'static Command> {
+    pub(crate) fn waits(&self) -> Option<&'static CommandSpec> {
         let command = self.can_wait()?;
         command.waits(&self.arguments()).then_some(command)
     }
@@ -51,7 +49,8 @@ impl Task {
     /// Returns true if the task is one command that may take something.
     pub(crate) fn can_put_back(&self) -> bool {
         let [args] = &self.commands[..] else { return false };
-        self.units().is_some() || hands_out(&arg_slices(args))
+        self.units().is_some()
+            || CommandSpec::find(args).is_some_and(|command| command.hands_out(&self.arguments()))
     }
 
     /// Returns the arguments of the only command, without its name.
@@ -65,11 +64,11 @@ impl Task {
         size_of::<Self>() + self.key.len() + args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum::<usize>()
     }
 
-    fn can_wait(&self) -> Option<&'static Command> {
+    fn can_wait(&self) -> Option<&'static CommandSpec> {
         #[cfg(test)]
         crate::testing::count_work();
         let [args] = &self.commands[..] else { return None };
-        Command::find(args.first()?).filter(|command| command.can_wait() && self.watched.is_none())
+        CommandSpec::find(args).filter(|command| command.can_wait() && self.watched.is_none())
     }
 }
 
@@ -80,20 +79,5 @@ pub(crate) fn arg_slices(args: &[ByteBuf]) -> Vec<&[u8]> {
 /// Returns true for a command that says whether the rest of its transaction runs: the events of a log may be counted already. It is
 /// the first command.
 pub fn begins_batch(args: &[&[u8]]) -> bool {
-    args.len() > 2 && args[0].eq_ignore_ascii_case(b"quipu.from")
-}
-
-/// Returns true if the reply of a call may be the only copy of something. Such a reply is no larger than the call's keys, or has the
-/// limit of scripts.
-pub(crate) fn hands_out(args: &[&[u8]]) -> bool {
-    let Some(command) = args.first().and_then(|name| Command::find(name)) else { return false };
-    match command.name {
-        "getdel" | "getset" | "lmove" | "blmove" => true,
-        "set" => args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"get")),
-        "xreadgroup" => {
-            let mut streams = BTreeSet::new();
-            command.keys_in(&args[1..]).all(|at| streams.insert(args[at + 1]))
-        }
-        name => name.contains("pop") || command.is_script() && command.writes,
-    }
+    CommandSpec::find(args).is_some_and(|command| command.begins_batch(&args[1..]))
 }

@@ -81,7 +81,7 @@ impl CausalBuffer {
     pub fn replay(&mut self, store: &mut Store, bytes: Vec<u8>) -> Result<(), FrameError> {
         let mut learned = self.receive(store, bytes)?;
         learned.retain(|frame| frame.incarnation == store.id());
-        store.put_back(learned);
+        store.outbox.put_back(learned);
         Ok(())
     }
 
@@ -128,7 +128,7 @@ fn apply(
             Ok(Some(frame))
         }
         Receipt::Applied => {
-            learned.extend(store.take_sealed());
+            learned.extend(store.outbox.take_sealed());
             learned.push(frame);
             Ok(None)
         }

@@ -70,7 +70,7 @@ impl Replica {
             settings,
         };
         // The first tick knows more.
-        store.allow_flush(false);
+        store.recent.allow_flush(false);
         if members::cluster(store) == 0 {
             match replica.settings.cluster {
                 Some(number) => members::found(store, number.get(), replica.settings.format),
@@ -86,7 +86,7 @@ impl Replica {
         for frame in store.take_frames() {
             wal.append(frame, now.steady);
         }
-        if store.take_traded() {
+        if store.directories.take_traded() {
             self.holdback.note_escrow(wal.end());
         }
     }
@@ -270,9 +270,9 @@ mod tests {
     #[test]
     fn several_flushes_in_a_row_are_applied_with_the_wal() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
-        paris.store.allow_flush(true);
+        paris.store.recent.allow_flush(true);
         // Nothing is remembered in memory.
-        tokyo.store.limit_recent(0);
+        tokyo.store.recent.limit(0);
         tokyo.cx().commit();
         let frames = ["SET k v", "FLUSHALL", "SET k v", "FLUSHALL"].map(|line| write(&mut paris.store, line));
         tokyo.learn(frames.into_iter().flatten().rev());
@@ -286,8 +286,7 @@ mod tests {
         paris.step(crate::Input::Tick);
         let members = paris.members();
         paris.call("SWAPDB 0 1");
-        assert!(paris.store.select(1).is_ok() && paris.store.has(b"paris0"));
-        paris.store.select_all();
+        assert!(paris.store.has(&paris.store.database(1).unwrap().name_of(b"paris0")));
         assert_eq!((paris.store.keys_in(1).0, paris.members()), (20, members));
     }
 }

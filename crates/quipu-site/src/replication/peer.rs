@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector, wire};
-use quipu_store::{Cursor, Frame, Store, lean};
+use quipu_store::{Cursor, Frame, Store, ordered};
 use serde_bytes::Bytes;
 
 use super::progress::Progress;
@@ -201,7 +201,7 @@ impl Peer {
     pub(crate) fn note_absent(&mut self, time: u64, members: &[(&str, u64)]) {
         if self.absent.0 <= time {
             self.absent =
-                (time, lean::collect(members.iter().map(|(name, since)| (NodeName::new(name), *since))));
+                (time, ordered::collect(members.iter().map(|(name, since)| (NodeName::new(name), *since))));
         }
     }
 

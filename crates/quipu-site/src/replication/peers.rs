@@ -69,8 +69,8 @@ impl Peers {
             return Ok(false);
         }
         self.forgotten.remove(&name);
-        store.note_linked(name.as_str(), true);
-        store.note_directory(name.as_str(), theirs.directory);
+        store.peers.note_linked(name.as_str(), true);
+        store.directories.note_other(name.as_str(), theirs.directory);
         let is_on_shared_log = replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
         self.all.entry(name).or_default().link(theirs, is_on_shared_log);
         Ok(true)
@@ -91,7 +91,7 @@ impl Peers {
 
     /// Makes the next message about keys that were read here. Links take it when they have room.
     pub(crate) fn collect_read_keys(&mut self, store: &mut Store) {
-        let keys = store.take_read();
+        let keys = store.keys.take_read();
         if !keys.is_empty() {
             let keys = keys.iter().map(|(key, count)| (Bytes::new(key), *count)).collect();
             self.read_keys = (self.read_keys.0 + 1, Message::ReadKeys(keys).encode());

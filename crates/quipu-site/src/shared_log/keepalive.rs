@@ -33,7 +33,7 @@ pub(super) struct Keepalives {
 
 impl Keepalives {
     /// Notes the members, and whether one of them has no link.
-    pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &mut Store) {
+    pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &Store) {
         let others = members::others(store);
         self.heard.retain(|name, _| others.contains(name));
         self.is_needed = store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));

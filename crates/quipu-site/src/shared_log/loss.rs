@@ -75,7 +75,7 @@ impl Loss {
     }
 
     /// Returns true if this site may write the snapshot that closes a gap. `is_first` is true for the site that usually writes them.
-    pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &mut Cx<'_>) -> bool {
+    pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &Cx<'_>) -> bool {
         let Some(since) = self.since else { return false };
         let has_waited = cx.now.steady >= since.steady + DELAY;
         if !self.has_missed() {

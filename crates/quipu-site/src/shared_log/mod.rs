@@ -483,7 +483,7 @@ impl SharedLog {
     }
 
     /// Learns to which cluster the shared log belongs. Fails if this site belongs to another one.
-    fn check_cluster(&mut self, number: u64, store: &mut Store) -> Result<(), Reason> {
+    fn check_cluster(&mut self, number: u64, store: &Store) -> Result<(), Reason> {
         if self.owner == 0 {
             self.owner = number;
         }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quipu_crdt::NodeName;
-use quipu_store::Command;
+use quipu_store::{CommandSpec, Database};
 
 use super::Site;
 use crate::home::executor::{self, Guard};
@@ -29,9 +29,15 @@ impl Site {
         self.homes.readiness.may_forward(&self.store, &self.replica)
     }
 
-    /// Returns the place at which a command runs, in the selected database. With `reads_here`, reading commands run everywhere.
-    pub fn place(&self, command: &Command, arguments: &[&[u8]], reads_here: bool) -> Place {
-        routing::place(&self.store, command, arguments, reads_here)
+    /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
+    pub fn place(
+        &self,
+        database: Database,
+        command: &CommandSpec,
+        arguments: &[&[u8]],
+        reads_here: bool,
+    ) -> Place {
+        routing::place(&self.store, database, command, arguments, reads_here)
     }
 
     /// Returns the place of a key. The home of all keys counts if the command `decides`, and that of a prefix also if it `is_bound`.
@@ -45,8 +51,13 @@ impl Site {
     }
 
     /// Returns the error for a command that a script or a transaction cannot run here, because its keys have another home.
-    pub fn refuse_elsewhere(&self, command: &Command, arguments: &[&[u8]]) -> Option<String> {
-        self.homes.readiness.refusal(command, arguments, &self.store, &self.replica)
+    pub fn refuse_elsewhere(
+        &self,
+        database: Database,
+        command: &CommandSpec,
+        arguments: &[&[u8]],
+    ) -> Option<String> {
+        self.homes.readiness.refusal(database, command, arguments, &self.store, &self.replica)
     }
 
     /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.

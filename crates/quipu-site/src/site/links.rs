@@ -13,7 +13,7 @@ use crate::wal::Wal;
 
 impl Site {
     /// Returns the first message to another site. `challenge` is random, and `proof` answers the other end's challenge.
-    pub fn hello(&mut self, challenge: u128, proof: Vec<u8>) -> Hello {
+    pub fn hello(&self, challenge: u128, proof: Vec<u8>) -> Hello {
         Hello {
             site: self.name().to_string(),
             incarnation: self.store.id(),
@@ -22,7 +22,7 @@ impl Site {
             challenge,
             proof: proof.into(),
             formats: (OLDEST, self.replica.settings.format),
-            directory: self.store.directory(),
+            directory: self.store.directories.own(),
         }
     }
 
@@ -96,8 +96,8 @@ impl Site {
 
     pub(super) fn unlink(&mut self, name: NodeName) {
         // The next tick knows whether the site is still a member.
-        self.store.allow_flush(false);
-        self.store.note_linked(name.as_str(), false);
+        self.store.recent.allow_flush(false);
+        self.store.peers.note_linked(name.as_str(), false);
         self.homes.unlink(name, &mut self.store);
         self.replica.clock.unlink(name);
         self.snapshots.unlink(name);
@@ -178,7 +178,7 @@ impl Site {
             }
             Message::Clock(reading) => self.receive_reading(name, reading),
             Message::Diverged(state) => snapshots.rejoin.receive(name, state, peers),
-            Message::ReadKeys(keys) => cx.store.note_read_elsewhere(&keys),
+            Message::ReadKeys(keys) => cx.store.keys.note_read_elsewhere(&keys),
             Message::MissingValue(key) if !cx.replica.is_loading() => cx.store.write_out(key),
             Message::MissingValue(_) => {}
             Message::Requests { incarnation, version, before, requests } => {

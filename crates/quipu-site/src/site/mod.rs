@@ -154,13 +154,13 @@ impl Site {
     }
 
     /// Returns all sites of the cluster with their addresses.
-    pub fn members(&mut self) -> BTreeMap<String, String> {
-        members::addresses(&mut self.store)
+    pub fn members(&self) -> BTreeMap<String, String> {
+        members::addresses(&self.store)
     }
 
     /// Returns the cluster's number, or 0 if the site has not joined one.
-    pub fn cluster(&mut self) -> u64 {
-        members::cluster(&mut self.store)
+    pub fn cluster(&self) -> u64 {
+        members::cluster(&self.store)
     }
 
     /// Returns the site's name.

@@ -74,7 +74,7 @@ impl Site {
 
     #[cold]
     fn start_clock(&mut self, now: Now) {
-        let members = if self.only_reads() { 0 } else { members::others(&mut self.store).len() };
+        let members = if self.only_reads() { 0 } else { members::others(&self.store).len() };
         let is_new = self.is_loading() && !self.only_reads();
         self.replica.clock.start(now, members, self.store.latest_write(), is_new);
     }
@@ -104,7 +104,7 @@ impl Site {
             }
         }
         let own = replica.clock.state().error.map(|_| store.id().node);
-        store.note_wrong_clocks(
+        store.peers.note_wrong_clocks(
             peers.linked_names().filter(|name| !replica.clock.is_right(*name)).chain(own).collect(),
         );
     }

@@ -13,7 +13,7 @@ use quipu_site::data_dir::{
     File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest, identify,
     open,
 };
-use quipu_store::{Cursor, Replies, Reply, Store};
+use quipu_store::{Cursor, Database, Replies, Reply, Store, execute};
 use simulated::{Disk, Open};
 
 /// Number of seeds in an ordinary run.
@@ -45,7 +45,7 @@ impl Counts {
 
 fn count(store: &mut Store) -> i64 {
     let mut replies = Replies::default();
-    store.execute(&[b"GET", b"k"], &mut replies);
+    execute(store, Database::STORED, &[b"GET", b"k"], &mut replies);
     match replies.take().pop() {
         Some(Reply::Bulk(count)) => std::str::from_utf8(&count).unwrap().parse().unwrap(),
         _ => 0,
@@ -67,11 +67,11 @@ impl Process {
     /// Executes commands, and adds their frame to the WAL.
     fn commit(&mut self, rng: &mut fastrand::Rng) {
         for _ in 0..rng.usize(1..4) {
-            self.store.execute(&[b"INCR", b"k"], &mut Replies::default());
+            execute(&mut self.store, Database::STORED, &[b"INCR", b"k"], &mut Replies::default());
         }
         if rng.u8(..4) == 0 {
             let (key, value) = ([rng.u8(b'a'..b'g')], vec![rng.u8(..2); rng.usize(..100)]);
-            self.store.execute(&[b"SET", &key, &value], &mut Replies::default());
+            execute(&mut self.store, Database::STORED, &[b"SET", &key, &value], &mut Replies::default());
         }
         for frame in self.store.take_frames() {
             let mut record = Vec::new();

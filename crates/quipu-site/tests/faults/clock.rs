@@ -122,7 +122,7 @@ impl World {
             let store = &self.site(at).store;
             let (time, lag) = (store.now(), store.lag());
             // A new home goes on from the time of the previous one. A move takes two rounds, and adds two to the epoch.
-            if lag > MAX_ERROR + ROUND * store.epoch() {
+            if lag > MAX_ERROR + ROUND * store.homes.epoch() {
                 return Err(format!("s{at} follows a home that was behind by {lag} ms"));
             }
             let expected = time.clamp(self.now - lag, self.now);

@@ -68,7 +68,7 @@ impl Directory {
         let mut found = open(&self.disk, me, incarnation)?;
         let numbers =
             std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
-        found.content.store.set_directories(numbers.expect("some attempt succeeds"));
+        found.content.store.directories.set_own(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot;
         self.wal.writer = WalWriter::new(self.disk.clone(), found.tail);

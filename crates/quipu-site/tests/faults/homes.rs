@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{Effect, Outcome, Place, Task};
-use quipu_store::{Command, Replies, Reply, play};
+use quipu_store::{CommandSpec, Database, Replies, Reply, play};
 use serde_bytes::ByteBuf;
 
 use crate::clients::{parts, text};
@@ -229,14 +229,14 @@ impl World {
     fn ask(&mut self, at: usize, line: &str, watched: Option<&str>) {
         let (now, since) = (self.clocks(at), self.now);
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let command = Command::find(&args).expect("the command exists");
+        let command = CommandSpec::find(&args).expect("the command exists");
         let shown = self.listed(at, &source_of(line));
         let call = Call { line: line.to_owned(), since, shown, has_left: false };
         let site = self.site(at);
         site.store.set_time(now.wall);
         let place = match watched {
             Some(key) => site.place_of(key.as_bytes(), true, true),
-            None => site.place(command, &args[1..], false),
+            None => site.place(Database::STORED, command, &args[1..], false),
         };
         if command.waits(&args[1..]) {
             return self.wait(at, call, args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect());

@@ -188,7 +188,7 @@ impl World {
         let mut opened = opened.expect("an empty directory is not damaged");
         opened.store.set_time(wall);
         if !matches!(self.class.event, Event::Forget | Event::Split) {
-            opened.store.limit_recent(RECENT);
+            opened.store.recent.limit(RECENT);
         }
         // An id must be remembered for longer than a snapshot takes, which is long here if a site waits for the engine.
         if self.class.event == Event::Cut && !self.class.power && !self.class.shared_log {

@@ -1,6 +1,6 @@
 //! A home that starts with less than other sites have, and homes that are handed over.
 
-use quipu_store::{FORMAT, Frame, RESERVED, Replies, Store};
+use quipu_store::{FORMAT, Frame, Store};
 use serde_bytes::Bytes;
 
 use crate::testing::{self, Host, write};
@@ -19,7 +19,7 @@ fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
 fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
     let mut paris = store("paris", 1, &[]);
     for (name, value) in others.iter().map(|name| (*name, *name)).chain([("", "1"), ("paris", "paris")]) {
-        paris.execute(&[b"HSET", RESERVED, name.as_bytes(), value.as_bytes()], &mut Replies::default());
+        paris.write_reserved(name.as_bytes(), value.as_bytes());
     }
     paris.set_home(b"", "paris", false);
     (write(&mut paris, "INCR n"), write(&mut paris, "INCR n"))
@@ -174,10 +174,10 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     exchange(&mut paris, &mut tokyo);
     paris.store.set_home(b"", "tokyo", false);
     exchange(&mut paris, &mut tokyo);
-    assert!(tokyo.homes.readiness.follows && !tokyo.store.has_other_homes());
+    assert!(tokyo.homes.readiness.follows && !tokyo.store.homes.has_others());
     assert_eq!(tokyo.site.hand_over(tokyo.now), Some("paris".into()));
     exchange(&mut paris, &mut tokyo);
-    assert!(paris.decides() && !paris.store.has_other_homes() && tokyo.store.has_other_homes());
+    assert!(paris.decides() && !paris.store.homes.has_others() && tokyo.store.homes.has_others());
     assert_eq!(paris.store.lag(), 0);
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_store::{FORMAT, Replies, Reply, play};
 
-use crate::testing::{Host, store, task};
+use crate::testing::{Host, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
 pub(super) const PARIS: usize = 0;
@@ -45,9 +45,8 @@ impl Pair {
 
     pub(super) fn call_in(&mut self, at: usize, database: usize, line: &str) -> String {
         let host = &mut self.sites[at];
-        host.store.select(database).unwrap();
-        let reply = host.call(line);
-        host.store.select_all();
+        let database = host.store.database(database).unwrap();
+        let reply = call(&mut host.store, database, line);
         let mut out = Vec::new();
         host.site.serve_waiting(&mut host.wal, self.now, &mut out);
         self.carry_out(at, out);

@@ -256,6 +256,6 @@ fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
             world.run(1);
             world.step(0, Input::Tick);
         }
-        assert_eq!(world.nodes[0].site.store.expiring() > 0, is_kept, "{down:?}");
+        assert_eq!(world.nodes[0].site.store.keys.expiring() > 0, is_kept, "{down:?}");
     }
 }
