@@ -53,7 +53,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     digest.digest().bytes()
 }
 
-/// Returns true if the [digest](digest) of a key is cheap. This takes constant time.
+/// Returns true if the [`digest`] of a key is cheap. This takes constant time.
 pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     let mut length = Size::default();
     let mut size = Size::default();

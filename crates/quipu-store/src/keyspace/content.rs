@@ -5,7 +5,7 @@
 //! | counter with one writer | 17 | none |
 //! | counter with 2, 3 or 4 writers | 5 | 17 for each writer |
 //! | counter with more writers | 5 | 17 for each writer, 16, and those of the allocator |
-//! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::types::Block), a chunk or a table |
+//! | hash, set, sorted set or list, and nothing else | 5 | 16, and a [block](crate::collections::Block), a chunk or a table |
 //! | everything else | 5 | an [`Object`] |
 //!
 //! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs an object if it has a

@@ -134,7 +134,7 @@ impl Object {
         self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
     }
 
-    /// Returns the time from which the key is hidden, or [`NEVER`](crate::keyspace::expiries::NEVER).
+    /// Returns the time from which the key is hidden, or [`NEVER`].
     #[inline]
     pub(crate) fn expiry(&self) -> u64 {
         self.expiries.next(self.hidden_until())

@@ -299,7 +299,7 @@ impl Store {
         if self.format >= SERIES
             && let Some(token) = self.homes.fences.next_series(&self.incarnations, me, self.now)
         {
-            let from = self.incarnations.known(self.me) + 1;
+            let from = self.last_number() + 1;
             self.decide(&Change::Series { incarnation: me, from, token });
         }
         epoch.min(EPOCHS) << CLOCK_BITS

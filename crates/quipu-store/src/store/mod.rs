@@ -82,7 +82,7 @@ const WARN_STARTS: usize = 5_000;
 
 /// The keyspace of one site.
 ///
-/// The host passes commands in with [`execute`](crate::execute), takes the changes out with [`Store::take_frames`], and passes
+/// The host passes commands in with [`execute`](crate::execute()), takes the changes out with [`Store::take_frames`], and passes
 /// the frames of other sites in with [`Store::receive`]. Two stores with equal [versions](Store::version) have equal
 /// content. Methods that take a key take its [stored name](Database::name_of).
 pub struct Store {
@@ -317,7 +317,7 @@ impl Store {
     /// Begins the interval of the current time, if changes have times.
     fn note_time(&mut self) {
         if self.format >= TIMED {
-            self.incarnations.note_time(self.me, self.incarnations.known(self.me) + 1, self.now);
+            self.incarnations.note_time(self.me, self.last_number() + 1, self.now);
         }
     }
 

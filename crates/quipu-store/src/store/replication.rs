@@ -58,9 +58,9 @@ impl Store {
         }
     }
 
-    /// Puts the pending increments of a counter into the current frame. `before` is the sum before these increments.
+    /// Puts the pending increments of a counter into the open frame. `before` is the sum before these increments.
     fn number_increments(&mut self, cell: u32, before: &Number) {
-        let number = self.incarnations.known(self.me) + 1;
+        let number = self.last_number() + 1;
         if let Some((key, total)) = self.keys.number_increments(self.me, cell, number) {
             let by = total.minus(before);
             self.append(&Change::Increment { at: Target::key(&key), total, by });
@@ -314,7 +314,7 @@ impl Store {
     }
 }
 
-/// [Flushes](super::flush).
+/// Flushes.
 impl Store {
     /// Removes everything with one change. Returns false if this is not possible.
     pub(crate) fn flush(&mut self) -> bool {
@@ -438,7 +438,7 @@ impl Store {
     }
 }
 
-/// [Missing values](super::missing).
+/// The missing values of patches.
 impl Store {
     /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it. A site that has the value
     /// can [write it out](Self::write_out).

@@ -198,7 +198,7 @@ impl Store {
     /// for any other content.
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
-        let dot = Dot::new(self.me, self.incarnations.known(self.me) + 1);
+        let dot = Dot::new(self.me, self.last_number() + 1);
         let since = if self.incarnations.time(dot) == 0 { 0 } else { self.now };
         if !self.keys.overwrite(key, value, dot, self.now, since) {
             return false;

@@ -17,7 +17,7 @@ pub(crate) const LIBRARY_FIELD: &[u8] = b"\0function ";
 pub(crate) struct LibraryFunction {
     pub(crate) name: String,
     pub(crate) description: Option<String>,
-    /// A bit for each of the [`FLAGS`].
+    /// A bit for each of the [flags](super::FLAGS).
     pub(crate) flags: u8,
 }
 
