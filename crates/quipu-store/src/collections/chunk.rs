@@ -157,23 +157,7 @@ impl<'a, S: Spot> Element<'a, S> {
         };
         std::iter::once(shown).chain(others)
     }
-}
 
-impl<S: Spot> Element<'static, S> {
-    /// Returns the element with these values, unless there are none.
-    pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
-        ordered::sort(&mut writes);
-        let shown = writes.pop()?;
-        Some(Self::of_place(&Place { at, shown, others: writes }))
-    }
-
-    fn of_place(place: &Place<'_, S::Position>) -> Self {
-        let bytes = postcard::to_allocvec(place).expect("a place has no part that cannot be encoded");
-        Self::Other(Cow::Owned(bytes))
-    }
-}
-
-impl<'a, S: Spot> Element<'a, S> {
     /// Returns the values with their times, if the element is a part of a chunk.
     pub(crate) fn values(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
         let (one, several) = match self {
@@ -192,6 +176,20 @@ impl<'a, S: Spot> Element<'a, S> {
             Self::Other(Cow::Borrowed(place)) => place_in::<S>(place).shown.value,
             Self::Other(Cow::Owned(_)) => &[],
         }
+    }
+}
+
+impl<S: Spot> Element<'static, S> {
+    /// Returns the element with these values, unless there are none.
+    pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
+        ordered::sort(&mut writes);
+        let shown = writes.pop()?;
+        Some(Self::of_place(&Place { at, shown, others: writes }))
+    }
+
+    fn of_place(place: &Place<'_, S::Position>) -> Self {
+        let bytes = postcard::to_allocvec(place).expect("a place has no part that cannot be encoded");
+        Self::Other(Cow::Owned(bytes))
     }
 }
 

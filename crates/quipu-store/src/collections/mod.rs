@@ -2,7 +2,7 @@
 //!
 //! - `table.rs`: a hash table whose entries never move. It consists of `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
-//! - `sequence.rs`, `chunk.rs`, `chunks.rs`: the elements of a list or a stream.
+//! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding.
 //! - `order.rs`: the order of a large sorted set.
 //! - `either.rs`: an iterator over a value with two encodings. `lazy_free.rs`: removed content that is freed later.
 //!
@@ -11,7 +11,6 @@
 pub(crate) mod block;
 mod cells;
 pub(crate) mod chunk;
-mod chunks;
 mod either;
 mod index;
 pub(crate) mod lazy_free;

@@ -16,8 +16,6 @@ use super::string::Scalar;
 use super::zset::SortedSet;
 use super::{AnyPart, AnySnapshot, Kind, Part};
 use crate::causal::{Author, Dot, Incarnations, Sides};
-use crate::collections::Sequence;
-use crate::collections::chunk::Spot;
 use crate::ordered;
 
 /// The fields of a hash, or the members of a sorted set.
@@ -70,20 +68,6 @@ impl Parts {
             }
         }
         all.tidy();
-        all
-    }
-}
-
-impl<S: Spot> Sequence<S> {
-    /// Returns the elements that follow from the changes of both stores.
-    pub(super) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let (mut all, mut new) = (self.clone(), other.clone());
-        all.retain(None, &mut |position, write| {
-            !sides.theirs.has(write.dot)
-                || other.at(position).is_some_and(|same| same.writes().any(|same| same.dot == write.dot))
-        });
-        new.keep(&|dot| !sides.ours.has(dot));
-        all.add_all(&new);
         all
     }
 }

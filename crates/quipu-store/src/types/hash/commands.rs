@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use super::Fields;
-use super::writes::increment_field;
 use crate::number::Number;
 use crate::protocol::{
     Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, integer, integer_of,
@@ -11,6 +10,7 @@ use crate::protocol::{
 use crate::store::Store;
 use crate::types::counter::commands::{decimal, sum, whole_sum};
 use crate::types::string::Shown;
+use crate::types::{Change, Target};
 
 pub(crate) fn hset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
     let new = write_all(store, arguments, "hset")?;
@@ -187,4 +187,14 @@ pub(crate) fn hrandfield(store: &mut Store, arguments: Arguments<'_>, out: &mut 
     random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
     store.rng = rng;
     Ok(())
+}
+
+/// Adds to a field of a hash.
+pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
+    store.fold(Target::field(key, field));
+    let at = Target::field(key, field);
+    let increments = store.keys.content(key).and_then(|content| content.own_increments(&at, store.me()));
+    let total =
+        increments.map_or(Number::ZERO, |increments| increments.total).plus(&by).fitted(store.format());
+    store.change(&Change::Increment { at, total, by });
 }

@@ -2,7 +2,6 @@
 //! conflict.
 
 pub(crate) mod commands;
-pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::ops::Range;

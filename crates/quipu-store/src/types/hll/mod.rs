@@ -4,7 +4,6 @@
 //! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
 
 pub(crate) mod commands;
-mod merge;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -15,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
 use super::{NoChange, Part};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, Incarnation, Incarnations, Known, Sides};
 
 /// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Sketch = HyperLogLog<14>;
@@ -55,6 +54,20 @@ pub(crate) struct Share {
 impl Share {
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed
+    }
+
+    /// Returns what remains after the removals of a store that knows at most as many additions of this share.
+    fn merged(&self, other: &Shares, known: &Known) -> Option<Self> {
+        // After a flush, a share begins with the first addition that the flush had not seen.
+        let overlaps = |same: &&Self| {
+            same.last.incarnation() == self.last.incarnation()
+                && same.first <= self.last.number()
+                && self.first <= same.last.number()
+        };
+        match other.0.iter().find(overlaps) {
+            Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
+            None => (!known.has(self.last)).then(|| self.clone()),
+        }
     }
 }
 
@@ -98,6 +111,20 @@ impl Shares {
     /// Returns true if the union has the register of `one`, a sketch of a single element.
     pub(crate) fn has_register(&self, one: &Sketch) -> bool {
         self.0.iter().any(|share| share.is_alive() && share.registers.includes(one))
+    }
+
+    /// Returns the shares that follow from the changes of both stores.
+    pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
+        let is_behind = |share: &&Share| {
+            sides.ours.of(share.last.incarnation()) < sides.theirs.of(share.last.incarnation())
+        };
+        let ours = self
+            .0
+            .iter()
+            .filter(|share| !is_behind(share))
+            .filter_map(|share| share.merged(other, &sides.theirs));
+        let theirs = other.0.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
+        Self(ours.chain(theirs).collect())
     }
 }
 

@@ -10,7 +10,7 @@ use crate::ordered;
 use crate::protocol::{Failure, Result};
 use crate::store::Store;
 use crate::types::hash::Fields;
-use crate::types::hash::writes::increment_field;
+use crate::types::hash::commands::increment_field;
 
 /// Longest time for which a site waits until its clock has reached the beginning of a generation, in milliseconds. A later beginning
 /// is from a clock that was wrong.

@@ -8,15 +8,13 @@
 
 mod authors;
 pub(crate) mod commands;
-mod copied;
 pub(crate) mod groups;
-mod history;
 pub(crate) mod id;
 mod id_set;
-mod merge;
 mod names;
 mod pending;
 mod plain;
+mod snapshot;
 pub(crate) mod writes;
 
 use std::ops::Range;
@@ -35,11 +33,11 @@ use crate::collections::lazy_free::LARGE;
 use crate::ordered;
 use crate::varint::write;
 use authors::Authors;
-use copied::StreamImage;
 use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
 pub(crate) use plain::PlainStream;
+use snapshot::StreamImage;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
 pub(crate) const STREAM_NODE: usize = 100;

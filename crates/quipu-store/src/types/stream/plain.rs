@@ -44,6 +44,47 @@ impl Stream {
         let (added, removed) = self.history();
         PlainStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
+
+    /// Returns the stream for a dump.
+    pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
+        let (added, removed) = self.history();
+        let mut dump = quipu_rdb::Stream {
+            last: raw(self.last_id()),
+            added,
+            removed: raw(removed),
+            groups: self.groups().map(|group| self.dumped_group(group)).collect(),
+            ..quipu_rdb::Stream::default()
+        };
+        for Entry { id, texts } in self.range(Id::MIN, Id::MAX) {
+            dump.entries.push((raw(id), texts.len()));
+            for text in texts {
+                dump.texts.push(text);
+            }
+        }
+        dump
+    }
+
+    /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is then set back, so that
+    /// nothing is lost and some entries are delivered again.
+    fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
+        // Without late entries, the first one has the lowest id.
+        let undelivered = self.undelivered(group).take(if self.late.is_empty() { 1 } else { usize::MAX });
+        let late = undelivered.map(|(id, _)| id).min().filter(|id| *id <= group.last);
+        let consumers: Vec<_> = group.consumers().map(|(name, time)| (name.to_vec(), time)).collect();
+        let pending = group.pending.from(Id::MIN).map(|one| quipu_rdb::Pending {
+            id: raw(one.id),
+            consumer: consumers.binary_search_by(|(name, _)| name[..].cmp(one.consumer)).ok(),
+            time: one.time,
+            count: one.count,
+        });
+        quipu_rdb::Group {
+            name: group.name.clone(),
+            last: raw(late.and_then(Id::previous).unwrap_or(group.last)),
+            read: group.read.filter(|_| late.is_none()),
+            pending: pending.collect(),
+            consumers,
+        }
+    }
 }
 
 impl Group {
@@ -94,49 +135,6 @@ impl<'a> PlainStream<'a> {
 
 const fn id((ms, count): quipu_rdb::Id) -> Id {
     Id { ms, count }
-}
-
-impl Stream {
-    /// Returns the stream for a dump.
-    pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
-        let (added, removed) = self.history();
-        let mut dump = quipu_rdb::Stream {
-            last: raw(self.last_id()),
-            added,
-            removed: raw(removed),
-            groups: self.groups().map(|group| self.dumped_group(group)).collect(),
-            ..quipu_rdb::Stream::default()
-        };
-        for Entry { id, texts } in self.range(Id::MIN, Id::MAX) {
-            dump.entries.push((raw(id), texts.len()));
-            for text in texts {
-                dump.texts.push(text);
-            }
-        }
-        dump
-    }
-
-    /// In a dump, the place of a group is an id. Late entries that are not delivered lie before it. It is then set back, so that
-    /// nothing is lost and some entries are delivered again.
-    fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
-        // Without late entries, the first one has the lowest id.
-        let undelivered = self.undelivered(group).take(if self.late.is_empty() { 1 } else { usize::MAX });
-        let late = undelivered.map(|(id, _)| id).min().filter(|id| *id <= group.last);
-        let consumers: Vec<_> = group.consumers().map(|(name, time)| (name.to_vec(), time)).collect();
-        let pending = group.pending.from(Id::MIN).map(|one| quipu_rdb::Pending {
-            id: raw(one.id),
-            consumer: consumers.binary_search_by(|(name, _)| name[..].cmp(one.consumer)).ok(),
-            time: one.time,
-            count: one.count,
-        });
-        quipu_rdb::Group {
-            name: group.name.clone(),
-            last: raw(late.and_then(Id::previous).unwrap_or(group.last)),
-            read: group.read.filter(|_| late.is_none()),
-            pending: pending.collect(),
-            consumers,
-        }
-    }
 }
 
 const fn raw(id: Id) -> quipu_rdb::Id {

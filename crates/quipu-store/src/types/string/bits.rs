@@ -4,8 +4,6 @@
 //! of a concurrent 1 and 0 the 1 stays. An addition keeps its dot until this site has a change of every other one that had seen it.
 //! Nobody can then remove anything else without the addition, and the bit is all that is stored.
 
-mod merge;
-
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,7 +13,7 @@ use smallvec::SmallVec;
 
 use super::value::Write;
 use super::{More, Scalar, is_seen_dot};
-use crate::causal::{Author, Dot, Incarnations, Settled};
+use crate::causal::{Author, Dot, Incarnations, Known, Settled, Sides};
 
 /// The change of one bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,6 +190,34 @@ impl Bits {
             *list = list.iter().map(|(at, dot)| (*at, name(*dot))).collect();
         }
         self.zeros = self.zeros.iter().map(|(dot, at)| (name(*dot), *at)).collect();
+    }
+
+    /// Returns the bits that follow from the changes of both stores.
+    pub(crate) fn merged(mut self, mut other: Self, sides: &Sides) -> Self {
+        let before = self.clone();
+        self.drop_removed(&other, &sides.theirs);
+        other.drop_removed(&before, &sides.ours);
+        self.join(other);
+        self
+    }
+
+    /// Drops what the other store knows and no longer has.
+    fn drop_removed(&mut self, other: &Self, known: &Known) {
+        if self.marks.iter().all(|mark| known.has(*mark)) {
+            let theirs = other.on(None);
+            self.old.truncate(theirs.len());
+            self.old.iter_mut().zip(theirs.iter()).for_each(|(byte, other)| *byte &= other);
+            if self.old.is_empty() {
+                self.marks.clear();
+            }
+        }
+        self.ones.retain(|one| !known.has(one.1) || other.ones.contains(one) || has(&other.old, one.0));
+        self.ends
+            .retain(|end| !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len());
+        let is_there = |dot: &Dot| {
+            other.latest.iter().any(|later| later.incarnation() == dot.incarnation() && later >= dot)
+        };
+        self.latest.retain(|dot| !known.has(*dot) || is_there(dot));
     }
 }
 

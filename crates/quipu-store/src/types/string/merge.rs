@@ -1,8 +1,8 @@
-//! Merging the strings and counters of two snapshots.
+//! Dividing and combining strings and counters: at an expiry, and when two snapshots are merged.
 
-use super::parts::sort;
-use super::{Folded, Increments, More, Scalar, is_replaced};
-use crate::causal::{Known, Sides};
+use super::{Folded, Increments, More, Scalar, is_replaced, sort};
+use crate::causal::{Dot, Known, Sides};
+use crate::ordered;
 
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
@@ -35,6 +35,59 @@ impl Scalar {
             all.bits = Some(Box::new(bits));
         }
         Self::of(all)
+    }
+
+    /// Takes the content out that is old. A sum is as old as its last increment.
+    pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
+        let Self { write, more } = std::mem::take(self);
+        let More { writes, increments, folded, mut bits } = more.map(|more| *more).unwrap_or_default();
+        let writes = write.into_iter().chain(writes);
+        let (old_writes, writes) = writes.partition(|write| is_old(write.dot));
+        let (old_increments, increments) =
+            increments.into_iter().partition(|increments| is_old(increments.last));
+        let (old_folded, folded) = folded.into_iter().partition(|folded| is_old(folded.last));
+        let old_bits = bits.as_mut().map(|bits| Box::new(bits.split_off(is_old)));
+        *self = Self::of(More { writes, increments, folded, bits });
+        Self::of(More { writes: old_writes, increments: old_increments, folded: old_folded, bits: old_bits })
+    }
+
+    /// Adds content that was split off. Some of it may be known already.
+    pub(crate) fn join(&mut self, other: Self) {
+        if self.is_empty() {
+            *self = other;
+            return;
+        }
+        let mut all = More::default();
+        for Self { write, more } in [std::mem::take(self), other] {
+            let more = more.map(|more| *more).unwrap_or_default();
+            all.writes.extend(write.into_iter().chain(more.writes));
+            all.increments.extend(more.increments);
+            all.folded.extend(more.folded);
+            if let Some(bits) = more.bits {
+                all.bits.get_or_insert_default().join(*bits);
+            }
+        }
+        ordered::sort_by_key(&mut all.writes, |write| write.dot);
+        all.writes.dedup_by_key(|write| write.dot);
+        ordered::sort_by_key(&mut all.folded, |folded| folded.last);
+        all.folded.dedup_by_key(|folded| folded.last);
+        sort(&mut all.increments);
+        all.increments.dedup_by(|later, one| {
+            let is_same = (one.last.incarnation(), one.first) == (later.last.incarnation(), later.first);
+            if is_same && later.last > one.last {
+                std::mem::swap(one, later);
+            }
+            is_same
+        });
+        *self = Self::of(all);
+    }
+
+    fn of(mut more: More) -> Self {
+        let write = more.writes.pop();
+        let mut scalar = Self { write, more: Some(Box::new(more)) };
+        scalar.tidy();
+        scalar.drop_replaced();
+        scalar
     }
 }
 

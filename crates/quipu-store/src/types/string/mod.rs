@@ -28,11 +28,11 @@ mod bits;
 pub(crate) mod commands;
 mod merge;
 mod packed;
-mod parts;
 mod score;
-mod shown;
 pub(crate) mod value;
 pub(crate) mod writes;
+
+use std::borrow::Cow;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
@@ -41,11 +41,10 @@ use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::tally::{Packed, Tally};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
+use crate::ordered;
 pub(crate) use bits::{Bits, Digit, Text, mark};
-use parts::sort;
 pub(crate) use score::{Rule, Written, score_in};
-pub(crate) use shown::Shown;
-use value::{State, Value, Write};
+use value::{CLOCK_BITS, State, Value, Write, clock};
 
 /// Approximate size of a write without its value, or of one incarnation's increments, in a snapshot of the store, in bytes.
 const PART: usize = 32;
@@ -466,6 +465,136 @@ impl Scalar {
             self.more = None;
         }
     }
+
+    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        incarnations: &Incarnations,
+        mark: u64,
+    ) {
+        match change {
+            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
+            Change::Fold { last: (incarnation, number), total, seen, .. } => {
+                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
+                let is_known =
+                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
+                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
+                    let new = (Dot::new(incarnation, *number), total.clone());
+                    let is_of_site =
+                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
+                }
+            }
+            Change::Write { time, value, seen, .. } => {
+                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
+            }
+            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
+            _ => {}
+        }
+    }
+
+    /// Returns the value that readers see: the latest write, plus all remaining increments if the written value is a number.
+    #[inline]
+    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
+        match self.only_write() {
+            Some(write) => Shown::Bytes(write.value.bytes()),
+            None => self.shown_on(self.latest(incarnations)),
+        }
+    }
+
+    /// Returns the value that readers see if `latest` is the latest write.
+    fn shown_on<'a>(&'a self, latest: Option<&'a Write>) -> Shown<'a> {
+        let string = match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
+            Some(bits) => match bits.on(latest) {
+                Cow::Borrowed(bytes) => Shown::Bytes(bytes),
+                Cow::Owned(bytes) => Shown::Text(bytes),
+            },
+            None => latest.map_or(Shown::Nothing, |write| Shown::Bytes(write.value.bytes())),
+        };
+        if !self.has_sums() {
+            return string;
+        }
+        let sum = self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
+        match string.to_number() {
+            Some(base) => Shown::Sum(base.plus(&sum)),
+            None => string,
+        }
+    }
+
+    /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
+    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Shown<'_>> {
+        let mut writes: Vec<_> = self.present().collect();
+        ordered::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(incarnations)));
+        let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
+        latest.into_iter().map(|write| self.shown_on(write)).collect()
+    }
+
+    /// Returns true if there is one written value without increments.
+    pub(crate) const fn is_one_write(&self) -> bool {
+        self.write.is_some() && self.more.is_none()
+    }
+
+    /// Returns the first written value, if some frame has the whole of it.
+    #[inline]
+    pub(crate) fn whole_mut(&mut self) -> Option<&mut Write> {
+        self.write.as_mut().filter(|write| write.value.state().is_none())
+    }
+
+    /// Returns true if a change is part of the content for which `test` is true.
+    pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.writes().any(|write| test(write.dot))
+            || self.increments().iter().any(|increments| test(increments.last))
+            || self.folded().iter().any(|folded| test(folded.last))
+            || self.bits().is_some_and(|bits| bits.has(test))
+    }
+
+    /// Returns the time of a write, by its author's clock.
+    pub(crate) fn time_of(&self, dot: Dot) -> Option<u64> {
+        self.writes().find(|write| write.dot == dot).map(|write| clock(write.at))
+    }
+
+    /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
+    pub(crate) fn claim(&self, incarnations: &Incarnations) -> Option<(u64, Dot)> {
+        let latest = self.latest(incarnations)?;
+        Some((latest.at >> CLOCK_BITS, latest.dot)).filter(|(epoch, _)| *epoch > 0)
+    }
+
+    /// Replaces the dots of all changes.
+    pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
+        let more = self.more.as_deref_mut();
+        let (writes, increments) = more.map(|more| (&mut more.writes, &mut more.increments)).unzip();
+        for write in self.write.iter_mut().chain(writes.into_iter().flatten()) {
+            write.dot = name(write.dot);
+        }
+        increments.into_iter().flatten().for_each(|increments| increments.last = name(increments.last));
+        let Some(more) = &mut self.more else { return };
+        more.folded.iter_mut().for_each(|folded| folded.last = name(folded.last));
+        more.bits.iter_mut().for_each(|bits| bits.rename(name));
+    }
+
+    /// Removes an incarnation's increments up to the number `last`, with this sum.
+    pub(crate) fn remove_increments(&mut self, incarnation: Incarnation, last: u64, total: &Number) {
+        if let Some(more) = &mut self.more {
+            more.remove_prefix(incarnation, last, total);
+            more.increments.retain(|increments| increments.is_alive());
+            self.tidy();
+        }
+    }
+
+    /// Returns the last increment and the sum of each entry of another incarnation for which `test` is true.
+    pub(crate) fn increments_with(
+        &self,
+        me: Incarnation,
+        test: impl Fn(Dot) -> bool,
+    ) -> impl Iterator<Item = (Dot, Number)> {
+        let others = self
+            .increments()
+            .iter()
+            .filter(move |increments| increments.last.incarnation() != me && test(increments.last));
+        others.map(|increments| (increments.last, increments.total.clone()))
+    }
 }
 
 fn is_replaced(write: &Write) -> bool {
@@ -500,33 +629,39 @@ impl More {
     }
 }
 
-impl Scalar {
-    /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
-    pub(crate) fn apply(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        mark: u64,
-    ) {
-        match change {
-            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
-            Change::Fold { last: (incarnation, number), total, seen, .. } => {
-                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
-                let is_known =
-                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
-                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
-                    let new = (Dot::new(incarnation, *number), total.clone());
-                    let is_of_site =
-                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
-                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
-                }
-            }
-            Change::Write { time, value, seen, .. } => {
-                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
-            }
-            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
-            _ => {}
+/// The content of a scalar, as a reader sees it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Shown<'a> {
+    Nothing,
+    Bytes(&'a [u8]),
+    /// The same, if it is stored in several parts.
+    Text(Vec<u8>),
+    Sum(Number),
+}
+
+impl<'a> Shown<'a> {
+    /// Returns the bytes that `GET` replies with.
+    pub(crate) fn to_bytes(&self) -> Option<Cow<'a, [u8]>> {
+        match self {
+            Self::Nothing => None,
+            Self::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
+            Self::Text(bytes) => Some(Cow::Owned(bytes.clone())),
+            Self::Sum(number) => Some(Cow::Owned(number.to_string().into_bytes())),
         }
     }
+
+    /// Returns the number that an increment adds to, which is 0 if there is no value.
+    pub(crate) fn to_number(&self) -> Option<Number> {
+        match self {
+            Self::Nothing => Some(Number::ZERO),
+            Self::Bytes(bytes) => Number::parse(bytes),
+            Self::Text(bytes) => Number::parse(bytes),
+            Self::Sum(number) => Some(number.clone()),
+        }
+    }
+}
+
+/// Sorts the entries by incarnation, and those of one incarnation by age.
+fn sort(increments: &mut [Increments]) {
+    ordered::sort_by_key(increments, |increments| (increments.last.incarnation(), increments.first));
 }

@@ -10,9 +10,8 @@
 //! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied without decoding
 //! the field.
 
-use super::shown::Shown;
 use super::value::{Value, Write};
-use super::{Folded, Increments, More, Scalar};
+use super::{Folded, Increments, More, Scalar, Shown};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Block;
 use crate::collections::block::{BYTES, ENTRIES, Entry, Origin, Packed, take};

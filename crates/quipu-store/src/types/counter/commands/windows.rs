@@ -11,7 +11,7 @@ use crate::number::{Number, parse_integer};
 use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
 use crate::store::Store;
 use crate::types::hash::Fields;
-use crate::types::hash::writes::increment_field;
+use crate::types::hash::commands::increment_field;
 
 /// The length of a new window in seconds, unless a command says something else.
 const SECONDS: i64 = 3600;
