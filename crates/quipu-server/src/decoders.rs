@@ -1,14 +1,16 @@
 //! Every decoder of bytes that come from outside, for fuzzing and for the test that replays its corpus.
+//!
+//! Imports: `link`, `net`.
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
 use quipu_site::{CausalBuffer, Hello, Message};
-use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, lean};
+use quipu_store::{Cursor, FORMAT, Output, Receipt, Replies, Reply, Store, ordered};
 use serde_bytes::Bytes;
 
+use crate::link::fuzzing::feed_signals;
 use crate::net::resp::{Request, Writer, parse};
-use crate::replication::handshake::feed_signals;
 
 /// The sender of bytes.
 #[derive(Clone, Copy, Debug)]
@@ -237,12 +239,12 @@ impl Site {
     /// Returns what clients see of each key. The parts of a hash or set are in the order of names.
     fn content(&mut self) -> Vec<(Vec<u8>, Vec<Option<Reply>>)> {
         let mut keys = self.keys();
-        lean::sort(&mut keys);
+        ordered::sort(&mut keys);
         let commands = ["GET", "HGETALL", "SMEMBERS", "PFCOUNT", "PEXPIRETIME"];
         let mut see = |command: &str, key: &[u8]| {
             let mut reply = self.call(&[command.as_bytes(), key]);
             if let Some(Reply::Array(parts)) = &mut reply {
-                lean::sort_by_key(parts, |part| format!("{part:?}"));
+                ordered::sort_by_key(parts, |part| format!("{part:?}"));
             }
             reply
         };

@@ -1,5 +1,6 @@
-//! Messages for the operator: the state of links and of the log.
+//! Logging: messages for the operator.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
@@ -44,33 +45,44 @@ impl fmt::Display for Level {
     }
 }
 
-/// Reports each state once, although every attempt to link finds the same problem again.
+/// Writes messages for the operator. It logs each state of a link once, although every attempt to connect finds the same problem.
+#[derive(Clone)]
 pub(crate) struct Logger {
     sink: Rc<dyn Fn(Level, String)>,
-    /// The least level of a message.
-    pub(crate) level: Level,
+    /// The minimum level of a message. The loggers of all shards share it.
+    level: Rc<Cell<Level>>,
     /// The beginning of each message, if there are several ranges.
-    name: String,
+    prefix: String,
     /// The latest state of the link to each site or address.
     latest: BTreeMap<String, String>,
-    /// True after a message that the log cannot be written.
+    /// True after a message that the WAL cannot be written.
     has_problem: bool,
 }
 
 impl Logger {
     pub(crate) fn new(sink: Rc<dyn Fn(Level, String)>, level: Level) -> Self {
-        Self { sink, level, name: String::new(), latest: BTreeMap::new(), has_problem: false }
+        let level = Rc::new(Cell::new(level));
+        Self { sink, level, prefix: String::new(), latest: BTreeMap::new(), has_problem: false }
     }
 
-    /// Returns the reports about a range.
-    pub(crate) fn of_range(&self, range: u16) -> Self {
-        Self { name: format!("range {range}: "), ..Self::new(Rc::clone(&self.sink), self.level) }
+    /// Returns the logger of a shard. Its messages begin with the range, if there is one.
+    pub(crate) fn of_shard(&self, range: Option<u16>) -> Self {
+        let prefix = range.map(|range| format!("range {range}: ")).unwrap_or_default();
+        Self { prefix, latest: BTreeMap::new(), ..self.clone() }
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        self.level.get()
+    }
+
+    pub(crate) fn set_level(&self, level: Level) {
+        self.level.set(level);
     }
 
     /// Writes a message, unless its level is too low.
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
-        if level >= self.level {
-            (self.sink)(level, format!("{}{}", self.name, text.into()));
+        if level >= self.level() {
+            (self.sink)(level, format!("{}{}", self.prefix, text.into()));
         }
     }
 
@@ -126,8 +138,8 @@ mod tests {
     #[test]
     fn a_state_is_reported_when_it_changes() {
         let told = Rc::new(RefCell::new(Vec::new()));
-        let snapshot = Rc::clone(&told);
-        let sink = move |level, text| snapshot.borrow_mut().push(format!("{level}: {text}"));
+        let lines = Rc::clone(&told);
+        let sink = move |level, text| lines.borrow_mut().push(format!("{level}: {text}"));
         let mut logger = Logger::new(Rc::new(sink), Level::Warning);
         for reason in ["refused", "refused", "closed"] {
             logger.link_state("oslo", reason);

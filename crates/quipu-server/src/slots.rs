@@ -1,10 +1,8 @@
-//! The slot of a key, as in Redis Cluster.
+//! The hash slot of a key, as in Redis Cluster, and ranges of slots.
 
 use std::ops::RangeInclusive;
 
-use quipu_store::lean;
-
-use crate::client::commands::Known;
+use quipu_store::ordered;
 
 /// The number of slots.
 pub(crate) const SLOTS: u16 = 16_384;
@@ -32,9 +30,9 @@ impl Range {
         (0..self.count).map(move |number| Self { number, ..self })
     }
 
-    /// Returns true if all keys of a command belong to the range.
-    pub(crate) fn holds(self, command: Known, args: &[&[u8]]) -> bool {
-        command.spec().keys_of(args).into_iter().all(|key| self.of_slot(slot(key)) == self)
+    /// Returns true if all keys belong to the range.
+    pub(crate) fn holds<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> bool {
+        keys.into_iter().all(|key| self.of_slot(slot(key)) == self)
     }
 
     /// Returns the range that a slot belongs to.
@@ -51,7 +49,7 @@ pub fn numbers(text: &str) -> Option<Vec<u16>> {
         let (begin, end) = part.split_once('-').unwrap_or((part, part));
         numbers.extend(begin.parse::<u16>().ok()?..=end.parse().ok()?);
     }
-    lean::sort(&mut numbers);
+    ordered::sort(&mut numbers);
     numbers.dedup();
     Some(numbers).filter(|numbers| !numbers.is_empty())
 }

@@ -2,18 +2,29 @@
 //!
 //! Tokio's code for a task is compiled again for each type of future, at about 10 kB each time. Boxed futures share one copy.
 //! The tasks on the path of a client's command are spawned without a box.
+//!
+//! Imports: `clock`, `error`.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::task::Poll;
+use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
+use tokio::time::sleep;
 
-use crate::StartError;
+use crate::{StartError, clock};
 
 /// The exit code of a crash, as in all commands of `quipu`.
 const CRASH: i32 = 255;
+
+/// The interval of the periodic work.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+
+/// The interval at which a task checks a condition that has no notification.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A future of any type.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
@@ -25,15 +36,15 @@ pub(crate) fn block_on(main: Boxed<'_, Result<(), StartError>>) -> Result<(), St
     LocalSet::new().block_on(&runtime, main)
 }
 
-/// Spawns a task on this thread. A panic ends only the task.
-pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
-    let task: Boxed<'static, ()> = Box::pin(task);
+/// Spawns a task on this thread, and discards its result. A panic ends only the task.
+pub(crate) fn spawn(task: impl Future + 'static) -> JoinHandle<()> {
+    let task: Boxed<'static, ()> = Box::pin(task.map(drop));
     spawn_local(task)
 }
 
 /// Runs a task without which the server cannot work. A panic ends the process, which a restart repairs; a server without the task
 /// would look healthy, and no longer commit, replicate or expire anything.
-pub(crate) async fn essential(task: impl Future<Output = ()>) {
+pub(crate) async fn essential(task: impl Future) {
     let _guard = ExitOnPanic;
     task.await;
 }
@@ -64,6 +75,18 @@ pub(crate) async fn isolate<T>(work: impl Future<Output = T>) -> Option<T> {
         Err(_) => Poll::Ready(None),
     })
     .await
+}
+
+/// Waits until a condition holds, or the timeout has passed. Returns true if it holds.
+pub(crate) async fn poll_until(timeout: Duration, holds: &mut dyn FnMut() -> bool) -> bool {
+    let begin = clock::instant();
+    while !holds() {
+        if begin.elapsed() >= timeout {
+            return false;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    true
 }
 
 #[cfg(test)]

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use quipu_store::{RESERVED, Replies, Reply};
+use quipu_store::Store;
 
 use super::{Catalog, User, Users, user};
-use crate::server::Server;
 
 /// The field of the reserved key with the hash of the file that was read or written last, at any site.
 const FIELD: &[u8] = b"\0aclfile";
@@ -33,7 +32,11 @@ fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<S
     if problems.is_empty() { Ok(users) } else { Err(problems.concat()) }
 }
 
-fn read(catalog: &'static Catalog, path: &Path) -> Result<(String, BTreeMap<String, User>), String> {
+/// Returns the text of a file, and its users.
+pub(crate) fn read(
+    catalog: &'static Catalog,
+    path: &Path,
+) -> Result<(String, BTreeMap<String, User>), String> {
     let name = path.display().to_string();
     let text = std::fs::read_to_string(path)
         .map_err(|error| format!("Error loading ACLs, opening file '{name}': {error}"))?;
@@ -49,51 +52,23 @@ impl Users {
     }
 }
 
-impl Server {
-    /// Reads the file at the start, if it is not the one that the cluster has read or written last. A new site takes the users of
-    /// its cluster.
-    pub(crate) fn load_new_users(&mut self) -> Result<(), String> {
-        let Some(path) = self.config.acl_file.clone() else { return Ok(()) };
-        let (text, _) = read(self.acl.catalog(), &path)?;
-        if self.site.is_loading() || self.site.only_reads() {
-            return Ok(());
-        }
-        let mut replies = Replies::default();
-        self.site.store.execute(&[b"HGET", RESERVED, FIELD], &mut replies);
-        let is_known = matches!(replies.take().pop(), Some(Reply::Bulk(known)) if known == user::hash(text.as_bytes()).as_bytes());
-        if is_known { Ok(()) } else { self.load_users(&path) }
-    }
+/// Replaces a file, so that a crash leaves the old or the new one.
+pub(crate) fn write(path: &Path, text: &str) -> std::io::Result<()> {
+    let new = path.with_added_extension("new");
+    let mut file = std::fs::File::create(&new)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    std::fs::rename(new, path)
+}
 
-    /// Replaces all users by those of the file.
-    pub(crate) fn load_users(&mut self, path: &Path) -> Result<(), String> {
-        let (text, users) = read(self.acl.catalog(), path)?;
-        let before = std::sync::Arc::clone(&self.acl.users);
-        let removed =
-            before.iter().filter(|(name, _)| !users.contains_key(*name)).map(|(name, _)| (&**name, None));
-        let kept = users.iter().map(|(name, user)| (&**name, Some(user)));
-        self.store_users(&removed.chain(kept).collect::<Vec<_>>())?;
-        self.note_file(&text);
-        Ok(())
-    }
+/// Returns true if the cluster has read or written a file with this text last.
+pub(crate) fn is_known(store: &Store, text: &str) -> bool {
+    store.reserved_field(FIELD).is_some_and(|known| *known == *user::hash(text.as_bytes()).as_bytes())
+}
 
-    /// Writes all users to the file.
-    pub(crate) fn save_users(&mut self, path: &Path) -> std::io::Result<()> {
-        let text = self.acl.users.text();
-        let new = path.with_added_extension("new");
-        let mut file = std::fs::File::create(&new)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(new, path)?;
-        self.note_file(&text);
-        Ok(())
-    }
-
-    fn note_file(&mut self, text: &str) {
-        let hash = user::hash(text.as_bytes());
-        if !self.site.only_reads() {
-            self.site.store.execute(&[b"HSET", RESERVED, FIELD, hash.as_bytes()], &mut Replies::default());
-        }
-    }
+/// Notes that a file with this text was read or written.
+pub(crate) fn note_known(store: &mut Store, text: &str) {
+    store.write_reserved(FIELD, user::hash(text.as_bytes()).as_bytes());
 }
 
 #[cfg(test)]

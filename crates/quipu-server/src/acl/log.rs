@@ -4,9 +4,6 @@ use std::collections::VecDeque;
 
 use quipu_store::Output;
 
-use crate::server::{Client, Server};
-use crate::status::info;
-
 /// Similar events within this time have one entry, in milliseconds.
 const SIMILAR: u64 = 60_000;
 
@@ -17,12 +14,12 @@ const COMPARED: usize = 10;
 const MAX_NAME: usize = 4096;
 
 /// The latest denials, newest first.
-pub(crate) struct Log {
+pub(crate) struct DenialLog {
     pub(crate) longest: usize,
-    entries: VecDeque<Entry>,
+    entries: VecDeque<DenialEntry>,
 }
 
-struct Entry {
+struct DenialEntry {
     count: i64,
     /// Reason and context.
     kind: [&'static str; 2],
@@ -32,25 +29,41 @@ struct Entry {
     client: String,
 }
 
-impl Default for Log {
+impl Default for DenialLog {
     fn default() -> Self {
         Self { longest: 128, entries: VecDeque::new() }
     }
 }
 
-impl Log {
+impl DenialLog {
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }
 
-    fn note(&mut self, new: Entry) {
-        let is_similar = |old: &Entry| {
+    /// Notes that a user was not allowed to do something. `kind` is the reason and the context, and `client` a line of `CLIENT LIST`.
+    pub(crate) fn note(
+        &mut self,
+        user: &str,
+        kind: [&'static str; 2],
+        object: &[u8],
+        client: &str,
+        time: u64,
+    ) {
+        let new = DenialEntry {
+            count: 1,
+            kind,
+            object: object[..object.len().min(MAX_NAME)].to_vec(),
+            user: user[..user.floor_char_boundary(MAX_NAME)].to_owned(),
+            time,
+            client: client.trim_end().to_owned(),
+        };
+        let is_similar = |old: &DenialEntry| {
             (old.kind, &old.object, &old.user) == (new.kind, &new.object, &new.user)
                 && new.time.abs_diff(old.time) <= SIMILAR
         };
         let similar = self.entries.iter().take(COMPARED).position(is_similar);
         let count = similar.and_then(|at| self.entries.remove(at)).map_or(1, |old| old.count + 1);
-        self.entries.push_front(Entry { count, ..new });
+        self.entries.push_front(DenialEntry { count, ..new });
         self.entries.truncate(self.longest);
     }
 
@@ -74,23 +87,5 @@ impl Log {
                 out.bulk(value);
             }
         }
-    }
-}
-
-impl Server {
-    /// Notes that a user was not allowed to do something. `kind` is the reason and the context.
-    pub(crate) fn note_denial(
-        &mut self,
-        client: &Client,
-        user: &str,
-        kind: [&'static str; 2],
-        object: &[u8],
-    ) {
-        let (time, info) = (self.site.store.now(), info::client(self, client));
-        let (object, user) = (
-            object[..object.len().min(MAX_NAME)].to_vec(),
-            user[..user.floor_char_boundary(MAX_NAME)].to_owned(),
-        );
-        self.acl.log.note(Entry { count: 1, kind, object, user, time, client: info.trim_end().to_owned() });
     }
 }

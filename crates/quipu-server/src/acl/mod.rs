@@ -2,9 +2,11 @@
 //!
 //! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the fields when they change.
 //! Of the user `default`, a site adds its own password (`--requirepass`).
+//!
+//! Imports: `cluster`, `config`, `net`, `slots`, `small_map`.
 
 mod catalog;
-mod file;
+pub(crate) mod file;
 mod log;
 mod selector;
 mod user;
@@ -14,23 +16,19 @@ use std::sync::Arc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::Guard;
-use quipu_store::{CommandSpec, Gauges, RESERVED, Replies, Reply, lean};
+use quipu_store::{CommandSpec, Gauges, RESERVED, Store, ordered};
 
-use crate::client::commands::Known;
-use crate::cluster::{IN_SCRIPT, Range};
+use crate::cluster::route::IN_SCRIPT;
 use crate::config::Config;
-use crate::server::{Client, Server};
+use crate::slots::Range;
 pub(crate) use catalog::Catalog;
-pub(crate) use log::Log;
+pub(crate) use log::DenialLog;
 use selector::Attempt;
 pub(crate) use selector::Denial;
 pub(crate) use user::User;
 
 /// The fields of the reserved key that have users begin with this.
 const FIELD: &[u8] = b"\0user ";
-
-/// The first format in which `FLUSHALL` leaves the reserved key.
-const FORMAT: u8 = 5;
 
 /// The user of clients that have not named one.
 pub(crate) const DEFAULT: &str = "default";
@@ -42,7 +40,7 @@ pub(crate) struct Users {
 }
 
 /// The rules for scripts that a home runs for clients of other sites.
-struct Rules {
+struct ScriptGuard {
     users: Arc<Users>,
     /// The range of the keys that they may use.
     range: Option<Range>,
@@ -53,10 +51,10 @@ struct Rules {
 
 /// The state of a site's users.
 pub(crate) struct Acl {
-    pub(crate) users: Arc<Users>,
+    users: Arc<Users>,
     /// True if some user may not do everything, so that commands must be checked.
-    pub(crate) is_on: bool,
-    pub(crate) log: Log,
+    is_on: bool,
+    pub(crate) log: DenialLog,
     /// The incarnation of the store and its number of changes when the users were read.
     read: Option<(ReplicaId, u64)>,
 }
@@ -65,7 +63,47 @@ impl Acl {
     /// Returns the state before the users are read.
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
         let users = Arc::new(Users { catalog, by_name: BTreeMap::new() });
-        Self { users, is_on: false, log: Log::default(), read: None }
+        Self { users, is_on: false, log: DenialLog::default(), read: None }
+    }
+
+    pub(crate) const fn users(&self) -> &Arc<Users> {
+        &self.users
+    }
+
+    /// Returns true if some user may not do everything, so that commands must be checked.
+    #[inline]
+    pub(crate) const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// Returns true if the users of a store may have changed since they were read.
+    pub(crate) fn is_outdated(&self, store: &Store) -> bool {
+        self.read != Some(revision(store))
+    }
+
+    /// Reads the users from a store.
+    pub(crate) fn read(&mut self, store: &Store, config: &Config) {
+        let catalog = self.catalog();
+        let stored = store.reserved_pairs().filter_map(|(field, rules)| {
+            let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
+            let mut user = User::new(catalog);
+            // A later release can have rules that this one does not know. Such a user may do nothing here.
+            let _ = user.apply_all(&std::str::from_utf8(&rules).ok()?.split(' ').collect::<Vec<_>>());
+            Some((name.to_owned(), user))
+        });
+        self.users = Arc::new(Users::new(catalog, ordered::collect(stored), config));
+        self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
+        self.read = Some(revision(store));
+    }
+
+    /// Returns the rules for the scripts that the home of a range runs for clients of other sites.
+    pub(crate) fn guard(&self, range: Option<Range>, gauges: Gauges) -> Arc<impl Guard + use<>> {
+        Arc::new(ScriptGuard {
+            users: Arc::clone(&self.users),
+            range,
+            is_on: self.is_on || range.is_some(),
+            gauges,
+        })
     }
 
     pub(crate) fn catalog(&self) -> &'static Catalog {
@@ -157,23 +195,60 @@ impl Users {
     }
 }
 
-impl Guard for Rules {
+impl Guard for ScriptGuard {
     fn refuse(&self, user: &str, args: &[&[u8]]) -> Option<String> {
-        let command = Known::find(args).filter(|_| self.is_on)?;
-        if self.range.is_some_and(|range| !range.holds(command, args)) {
+        let command = self.users.catalog.find(args).filter(|_| self.is_on)?;
+        if self.range.is_some_and(|range| !range.holds(command.keys_of(args))) {
             return Some(IN_SCRIPT.to_owned());
         }
-        let (denial, _) = self.users.denial(user, command.spec(), args)?;
+        let (denial, _) = self.users.denial(user, command, args)?;
         Some(in_script(denial))
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
-        let command = Known::find(args)?;
-        Some(!self.is_on || user.is_empty() || self.users.allows(user, command.spec(), args))
+        let command = self.users.catalog.find(args)?;
+        Some(!self.is_on || user.is_empty() || self.users.allows(user, command, args))
     }
 
     fn gauges(&self) -> Gauges {
         self.gauges
+    }
+}
+
+fn revision(store: &Store) -> (ReplicaId, u64) {
+    (store.id(), store.watches.changes_of(RESERVED))
+}
+
+/// Stores a user for all sites, or removes it.
+pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {
+    let rules = user.map(User::shown);
+    quipu_store::set_shared(store, &[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));
+}
+
+/// Returns the error reply for a denial of the command `name`.
+pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> String {
+    match (occasion, denial) {
+        (Occasion::Script, _) => in_script(denial),
+        (Occasion::Exec, _) => {
+            let reason = match denial {
+                Denial::Command => "no permission to execute the command or subcommand",
+                Denial::Key(_) => "no permission to touch the specified keys",
+                Denial::Channel(_) => "no permission to access one of the channels used as arguments",
+            };
+            format!(
+                "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command \
+                     is no longer allowed for the following reason: {reason}"
+            )
+        }
+        (_, Denial::Command) => {
+            format!("NOPERM this user has no permissions to run the '{name}' command")
+        }
+        (_, Denial::Key(_)) => {
+            "NOPERM this user has no permissions to access one of the keys used as arguments".to_owned()
+        }
+        (_, Denial::Channel(_)) => {
+            "NOPERM this user has no permissions to access one of the channels used as arguments".to_owned()
+        }
     }
 }
 
@@ -185,144 +260,4 @@ fn in_script(denial: Denial) -> String {
         Denial::Channel(_) => "can't publish to the channel mentioned in the command",
     };
     format!("ERR The user executing the script {reason}")
-}
-
-impl Server {
-    /// Returns the error if the client's user may not run a command, and notes it in the log.
-    #[cold]
-    pub(crate) fn deny(
-        &mut self,
-        client: &Client,
-        command: Known,
-        args: &[&[u8]],
-        occasion: Occasion,
-    ) -> Option<String> {
-        let user = client.user.borrow();
-        let Some((denial, name)) = self.acl.users.denial(&user, command.spec(), args) else {
-            let option = self.acl.users.denied_option(&user, command.spec(), args)?;
-            return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
-        };
-        let (reason, object) = match denial {
-            Denial::Command => ("command", name.as_bytes()),
-            Denial::Key(at) => ("key", args[at]),
-            Denial::Channel(at) => ("channel", args[at]),
-        };
-        let context = match occasion {
-            Occasion::Script => "lua",
-            Occasion::Sent if client.state.get().queued.is_none() => "toplevel",
-            _ => "multi",
-        };
-        self.note_denial(client, &user, [reason, context], object);
-        Some(match (occasion, denial) {
-            (Occasion::Script, _) => in_script(denial),
-            (Occasion::Exec, _) => {
-                let reason = match denial {
-                    Denial::Command => "no permission to execute the command or subcommand",
-                    Denial::Key(_) => "no permission to touch the specified keys",
-                    Denial::Channel(_) => "no permission to access one of the channels used as arguments",
-                };
-                format!(
-                    "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command \
-                     is no longer allowed for the following reason: {reason}"
-                )
-            }
-            (_, Denial::Command) => {
-                format!("NOPERM this user has no permissions to run the '{name}' command")
-            }
-            (_, Denial::Key(_)) => {
-                "NOPERM this user has no permissions to access one of the keys used as arguments".to_owned()
-            }
-            (_, Denial::Channel(_)) => {
-                "NOPERM this user has no permissions to access one of the channels used as arguments"
-                    .to_owned()
-            }
-        })
-    }
-
-    /// Returns the name of the client's user if a home must check the commands of its scripts.
-    pub(crate) fn limited_user(&self, client: &Client) -> String {
-        if self.acl.is_on || self.ranges.is_some() { client.user.borrow().clone() } else { String::new() }
-    }
-
-    /// Changes users, or removes those without rules, at all sites. Fails with the error reply.
-    pub(crate) fn store_users(&mut self, users: &[(&str, Option<&User>)]) -> Result<(), String> {
-        if let Some(problem) = self.refusal(true, false) {
-            return Err(problem);
-        }
-        if self.site.store.format() < FORMAT {
-            return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
-        }
-        for (name, user) in users {
-            let rules = user.map(User::shown);
-            self.site
-                .store
-                .set_shared(&[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));
-        }
-        self.read_users();
-        Ok(())
-    }
-
-    /// Reads the users if they may have changed.
-    pub(crate) fn follow_users(&mut self) {
-        let now = (self.site.store.id(), self.site.store.changes_of(RESERVED));
-        if self.acl.read != Some(now) {
-            self.read_users();
-        }
-    }
-
-    /// Reads the users, and disconnects clients whose users no longer exist, or may not use their channels any more.
-    pub(crate) fn read_users(&mut self) {
-        let here = self.shard.range;
-        self.enter(self.first());
-        let incarnation = self.site.store.id();
-        self.acl.read = Some((incarnation, self.site.store.changes_of(RESERVED)));
-        let users = Arc::new(Users::new(self.acl.catalog(), self.stored_users(), &self.config));
-        self.acl.is_on = users.iter().any(|(_, user)| !user.is_unlimited());
-        self.acl.users = users;
-        self.set_guards();
-        self.enter(here);
-        let is_gone = |client: &Client| self.acl.users.get(&client.user.borrow()).is_none();
-        let mut ended: Vec<u64> =
-            self.clients.values().filter(|client| is_gone(client)).map(|client| client.id).collect();
-        ended.extend(self.channels.subscribers().filter_map(|(is_pattern, name, client)| {
-            let users = &self.acl.users;
-            let may_stay =
-                users.get(&client.user.borrow()).is_some_and(|user| user.allows_channel(name, is_pattern));
-            (!may_stay).then_some(client.id)
-        }));
-        for client in ended {
-            if let Some(client) = self.clients.remove(&client) {
-                client.killed.notify_one();
-            }
-        }
-    }
-
-    /// Gives the rules for scripts to the homes that are here.
-    fn set_guards(&mut self) {
-        let (count, users) = (self.ranges.as_ref().map(|ranges| ranges.count), Arc::clone(&self.acl.users));
-        let (is_on, gauges) = (self.acl.is_on || count.is_some(), self.gauges());
-        for shard in self.shards_mut() {
-            let range = count.map(|count| Range { number: shard.range, count });
-            let rules = Rules { users: Arc::clone(&users), range, is_on, gauges };
-            shard.site.set_guard(Some(Arc::new(rules)));
-        }
-    }
-
-    fn stored_users(&mut self) -> BTreeMap<String, User> {
-        let mut replies = Replies::default();
-        self.site.store.execute(&[b"HGETALL", RESERVED], &mut replies);
-        let Some(Reply::Array(parts)) = replies.take().pop() else { return BTreeMap::new() };
-        let stored = parts.as_chunks::<2>().0.iter().filter_map(|pair| match pair {
-            [Reply::Bulk(name), Reply::Bulk(rules)] => {
-                let name = std::str::from_utf8(name.strip_prefix(FIELD)?).ok()?;
-                let mut user = User::new(self.acl.catalog());
-                let rules = std::str::from_utf8(rules).ok()?;
-                // A later release can have rules that this one does not know. Such a user may do nothing here.
-                let _ = user.apply_all(&rules.split(' ').collect::<Vec<_>>());
-                Some((name.to_owned(), user))
-            }
-            _ => None,
-        });
-        lean::collect(stored)
-    }
 }

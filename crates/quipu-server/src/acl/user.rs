@@ -159,7 +159,7 @@ impl User {
     }
 
     /// Returns true if the user may subscribe to a channel, or to a pattern.
-    pub(super) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
+    pub(crate) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         self.selectors.iter().any(|selector| selector.allows_channel(name, is_pattern))
     }
 

@@ -9,29 +9,28 @@ use std::time::Duration;
 use quipu_store::Output;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-use crate::client::commands::Known;
+use super::admission::wait_for_room;
+use super::commands;
+use super::session::Touched;
 use crate::client::pipeline::{OUTPUT, Stop, execute};
-use crate::client::script;
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
-use crate::cluster::Touched;
 use crate::net::hello::first_message;
 use crate::net::limits::set_keepalive;
 use crate::net::stream::{ReadEnd, open};
-use crate::pubsub::channels::Outbox;
-use crate::pubsub::congestion::wait_for_room;
 use crate::registry::buffers::Buffer;
+use crate::registry::client::{Block, Client};
 use crate::registry::outgoing::Outgoing;
 use crate::replication::handshake;
 use crate::replication::handshake::Transport;
-use crate::server::{Block, Client, Server};
-use crate::shard::Handle;
+use crate::server::Server;
+use crate::server::handle::{ServerHandle, ShardHandle};
+use crate::shard::Shard;
 use crate::status::prometheus;
-use crate::tasks::isolate;
+use crate::tasks::{POLL_INTERVAL, isolate};
 
 /// Maximum number of bytes of input that are read while a client waits for other sites. The same limit holds while a client that has not
 /// given the password does not read its replies.
@@ -49,6 +48,10 @@ const HURRY: Duration = Duration::from_millis(200);
 /// Time for which a client waits for the answer of its home after its own time is over, in milliseconds.
 const LATE: u64 = 2000;
 
+/// Time without input after which a connection is closed. Input that meets a closed socket resets the connection, and the replies
+/// that the operating system has not sent yet are lost.
+const LINGER: Duration = Duration::from_millis(50);
+
 /// The reason for which a conversation ends.
 enum ConnectionEnd {
     Left,
@@ -58,27 +61,21 @@ enum ConnectionEnd {
 
 /// Serves one client until it disconnects.
 pub(crate) async fn serve(
-    server: Rc<Handle>,
+    server: ServerHandle,
     socket: TcpStream,
     is_encrypted: bool,
     client: Rc<Client>,
 ) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    set_keepalive(&socket, server.borrow().tcp_keepalive)?;
-    let acceptor = server.borrow().keys.acceptor.clone();
+    set_keepalive(&socket, server.borrow().tunables.tcp_keepalive)?;
+    let acceptor = server.borrow().certificates.acceptor();
     let opened = tokio::select! {
         opened = open(socket, acceptor, is_encrypted) => opened,
         () = client.killed.notified() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
-    let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().remove_client(&client))?;
-    let (sender, messages) = mpsc::unbounded_channel();
-    let is_open = server.borrow().acl.users.is_open();
-    let outbox = Outbox { client: Rc::clone(&client), messages: sender.clone() };
-    // It was empty.
-    let _ = client.messages.set(sender);
-    let outgoing = Rc::new(Outgoing::new(writer, outbox.clone()));
-    let range = server.borrow().first();
-    let mut session = Session::new(outbox, messages, is_open, range);
+    let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().global.clients.remove(&client))?;
+    let mut session = Session::new(&server.borrow(), &client);
+    let outgoing = Rc::new(Outgoing::new(writer, session.outbox.clone()));
     let end = tokio::select! {
         end = isolate(converse(&server, &mut session, &mut reader, &outgoing)) => end.unwrap_or_else(|| {
             server.borrow_mut().report_panic(&client);
@@ -86,20 +83,17 @@ pub(crate) async fn serve(
         }),
         () = client.killed.notified() => Ok(ConnectionEnd::Left),
     };
-    if server.borrow().is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
-        Box::pin(crate::lifecycle::stop::flush(&mut session, &mut reader, &outgoing)).await;
+    if server.borrow().global.pause.is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
+        Box::pin(flush(&mut session, &mut reader, &outgoing)).await;
     }
-    {
-        let mut server = server.borrow_mut();
-        session.reset(&mut server);
-        server.remove_client(&client);
-    }
+    session.close(&mut server.borrow_mut());
     let (end, Some(outgoing)) = (end?, Rc::into_inner(outgoing)) else { return Ok(()) };
     match end {
         ConnectionEnd::Left => outgoing.into_socket().close().await,
         ConnectionEnd::Link(hello) => {
-            let way = Transport::Socket(reader.session().copied());
-            handshake::accept(server, reader, outgoing.into_socket(), way, hello).await?;
+            let transport = Transport::Socket(reader.session().copied());
+            handshake::accept(ShardHandle::first(&server), reader, outgoing.into_socket(), transport, hello)
+                .await?;
         }
     }
     Ok(())
@@ -107,12 +101,12 @@ pub(crate) async fn serve(
 
 /// Refuses a connection with an error because there are too many clients, unless another site has made it.
 pub(crate) async fn refuse(
-    server: Rc<Handle>,
+    server: ServerHandle,
     socket: TcpStream,
     is_encrypted: bool,
     problem: &str,
 ) -> io::Result<()> {
-    let acceptor = server.borrow().keys.acceptor.clone();
+    let acceptor = server.borrow().certificates.acceptor();
     let (mut reader, mut writer) = open(socket, acceptor, is_encrypted).await?;
     let mut input = Vec::with_capacity(INPUT_BEGIN);
     let first = async {
@@ -126,8 +120,8 @@ pub(crate) async fn refuse(
     // A site sends its first message at once.
     let _ = timeout(HURRY, first).await;
     if let Some(hello) = first_message(&input) {
-        let way = Transport::Socket(reader.session().copied());
-        return handshake::accept(server, reader, writer, way, hello).await;
+        let transport = Transport::Socket(reader.session().copied());
+        return handshake::accept(ShardHandle::first(&server), reader, writer, transport, hello).await;
     }
     writer.write_all(format!("-{problem}\r\n").as_bytes()).await?;
     writer.close().await;
@@ -135,7 +129,7 @@ pub(crate) async fn refuse(
 }
 
 async fn converse(
-    server: &Rc<Handle>,
+    server: &ServerHandle,
     session: &mut Session,
     reader: &mut ReadEnd,
     outgoing: &Rc<Outgoing>,
@@ -156,7 +150,7 @@ async fn converse(
         finish(session, reader, outgoing, &mut input).await?;
         session.client.idle_seconds.set(None);
         if let Some(message) = message {
-            session.out.set_limit(server.borrow().reply_limit(&session.client));
+            session.out.set_limit(session.client.reply_limit(server.borrow().global.config.max_memory));
             session.deliver(&message);
             while !session.out.has_reached(OUTPUT)
                 && let Ok(message) = session.messages.try_recv()
@@ -194,28 +188,26 @@ async fn converse(
 /// Executes all complete commands in the input. Returns the length of input that the next command needs, or `None` if
 /// the connection ends.
 pub(crate) async fn turn(
-    server: &Rc<Handle>,
+    server: &ServerHandle,
     session: &mut Session,
     reader: &mut ReadEnd,
     outgoing: &Rc<Outgoing>,
     input: &mut Vec<u8>,
 ) -> io::Result<Option<usize>> {
-    server.borrow_mut().set_time();
-    session.client.heard.set(server.borrow().site.store.now());
+    set_time(&mut server.borrow_mut(), session);
     let mut done = 0;
     loop {
         session.client.buffers.wait_for_evictions().await;
         let stop = {
             let mut server = server.borrow_mut();
-            session.out.set_limit(outgoing.room(server.reply_limit(&session.client)));
+            session.out.set_limit(outgoing.room(session.client.reply_limit(server.global.config.max_memory)));
             let (executed, stop) = execute(&mut server, session, &input[done..]);
             done += executed;
-            server.stats.input += executed as u64;
+            server.global.stats.input += executed as u64;
             reply(&mut server, session, outgoing);
             stop
         };
-        // The client can have moved to another shard.
-        let server = &server.of(session.range);
+
         // Removing the commands after each stop would move a long input too often.
         if done > input.len() / 2 || matches!(stop, Stop::Incomplete(_)) {
             input.drain(..done);
@@ -245,21 +237,23 @@ pub(crate) async fn turn(
                 }
             },
             Stop::Retry => {
-                let was_backlogged = server.borrow().is_backlogged.get();
+                let is_backlogged = |session: &Session| session.shard(&server.borrow()).backlog.is_on();
+                let was_backlogged = is_backlogged(session);
                 finish(session, reader, outgoing, input).await?;
                 if session.client.is_throttled.take() {
                     wait_for_room(server).await;
-                } else if !was_backlogged || server.borrow().is_backlogged.get() {
-                    hold(server, &session.client, reader, input).await?;
+                } else if !was_backlogged || is_backlogged(session) {
+                    hold(server, session, reader, input).await?;
                 }
-                server.borrow_mut().set_time();
+                set_time(&mut server.borrow_mut(), session);
             }
             Stop::Wait(wait_for, millis) => {
                 finish(session, reader, outgoing, input).await?;
-                wait(server, &session.client, &wait_for, millis, reader, input).await?;
+                let shard = &ShardHandle::new(server, session.range());
+                wait(shard, &session.client, &wait_for, millis, reader, input).await?;
                 let block = session.client.block.take();
-                if server.borrow_mut().has_late_answer(&wait_for) {
-                    wait(server, &session.client, &wait_for, LATE, reader, input).await?;
+                if shard.get().is_ok_and(|mut shard| wait_for.has_late_answer(&mut shard)) {
+                    wait(shard, &session.client, &wait_for, LATE, reader, input).await?;
                     session.client.block.take();
                 }
                 let file = answer(&mut server.borrow_mut(), session, &wait_for, block);
@@ -272,28 +266,37 @@ pub(crate) async fn turn(
     }
 }
 
+/// Sets the clock of the client's shard, before its next commands.
+fn set_time(server: &mut Server, session: &Session) {
+    let (shard, global) = session.shard_mut(server);
+    shard.set_time(global);
+    session.client.heard.set(shard.site.store.now());
+}
+
 /// Replies after a wait. Returns a file that must follow.
 fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block: Block) -> Option<File> {
     let start = session.out.bytes.len();
-    if block == Block::Failed && !wait_for.has_reply(server) {
+    let is_unblocked = |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
+    let file = if let Some(shard) = server.shards.get(session.range()).filter(|shard| !is_unblocked(shard)) {
+        wait_for.answer(shard, &mut session.out)
+    } else {
         // The key's range can have moved to another server.
         let key = session.asked.as_ref().map(|(_, task)| &task.key[..]);
-        let moved = server.misplaced_keys(&session.client, key);
+        let moved = server.misplaced(&session.client, key);
         session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
-    } else {
-        wait_for.answer(server, &mut session.out);
-    }
+        None
+    };
     if session.out.bytes.get(start) == Some(&b'-') {
-        server.usage.note_error(&session.out.bytes[start..]);
-        if let Some(command) = Known::find(&[session.client.command.get().as_bytes()]) {
-            server.usage.fail(command);
+        server.command_stats.note_error(&session.out.bytes[start..]);
+        if let Some(command) = commands::find(&[session.client.command.get().as_bytes()]) {
+            server.command_stats.fail(command);
         }
     }
     if session.asked.is_some() {
-        session.end_request(server, wait_for);
+        session.end_request(server);
     }
     session.end_late_reply();
-    server.saves.opened.take()
+    file
 }
 
 /// Sends a file after the replies.
@@ -316,46 +319,30 @@ async fn send_file(
 
 /// Hands over the replies. They are sent once the changes that they depend on are durable.
 fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
-    if !session.touched.is_empty() {
-        return reply_for_several(server, session, outgoing);
-    }
-    if std::mem::take(&mut session.has_written) {
-        server.changed.notify_one();
-    }
-    if !session.out.bytes.is_empty() {
-        server.stats.output += session.out.bytes.len() as u64;
-        outgoing.take(&mut session.out.bytes);
-        server.reply(outgoing, session.wrote);
-        server.enforce_budget();
-    }
-}
-
-/// Does the same with replies that depend on several shards.
-#[cold]
-fn reply_for_several(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
-    let wrote = session.wrote;
-    session.leave_shard();
-    server.stats.output += session.out.bytes.len() as u64;
     let has_replies = !session.out.bytes.is_empty();
     if has_replies {
+        server.global.stats.output += session.out.bytes.len() as u64;
         outgoing.take(&mut session.out.bytes);
         outgoing.hold();
     }
-    for Touched { range, wrote, has_written } in session.touched.drain(..) {
-        if server.enter(range) {
-            if has_written {
-                server.changed.notify_one();
-            }
-            if has_replies {
-                server.hold_reply(outgoing, wrote);
-            }
+    let last = Touched {
+        range: session.range(),
+        wrote: session.wrote,
+        has_written: std::mem::take(&mut session.has_written),
+    };
+    for Touched { range, wrote, has_written } in session.touched.drain(..).chain([last]) {
+        // A shard that has moved away has passed its changes on.
+        let Some(shard) = server.shards.get_mut(range) else { continue };
+        if has_written {
+            shard.request_commit();
+        }
+        if has_replies {
+            shard.hold_replies(&server.global.config, outgoing, wrote);
         }
     }
-    server.enter(session.range);
-    session.wrote = wrote;
     if has_replies {
         outgoing.release();
-        server.enforce_budget();
+        server.global.enforce_budget();
     }
 }
 
@@ -386,49 +373,49 @@ async fn finish(
 
 /// Waits while a script, the disk or `CLIENT PAUSE` holds up a command. Returns an error if the client disconnects.
 async fn hold(
-    server: &Rc<Handle>,
-    client: &Client,
+    server: &ServerHandle,
+    session: &Session,
     reader: &mut ReadEnd,
     input: &mut Vec<u8>,
 ) -> io::Result<()> {
-    let (pause, has_script, backlog_cleared) = {
-        let server = server.borrow();
-        (server.pause.clone(), server.has_script(), Rc::clone(&server.backlog_cleared))
-    };
-    let Some(pause) = pause.filter(|_| !has_script) else {
-        tokio::select! { () = sleep(script::PAUSE) => {}, () = backlog_cleared.notified() => {} }
+    let pause = server.borrow().global.pause.clone();
+    if !pause.is_active() || server.borrow().global.has_script() {
+        let cleared = session.shard(&server.borrow()).backlog.cleared();
+        tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         return Ok(());
-    };
+    }
     tokio::select! {
         () = pause.over() => Ok(()),
-        read = read_ahead(reader, input, INPUT, client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
+        read = read_ahead(reader, input, INPUT, &session.client) => Err(read.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())),
     }
 }
 
-/// Waits until a goal is reached, the time is over or `CLIENT UNBLOCK` ends it. Returns an error if the client disconnects.
+/// Waits until a condition holds, the time is over or `CLIENT UNBLOCK` ends it. Returns an error if the client disconnects.
 async fn wait(
-    server: &Rc<Handle>,
+    shard: &ShardHandle,
     client: &Client,
     wait_for: &WaitFor,
     millis: u64,
     reader: &mut ReadEnd,
     input: &mut Vec<u8>,
 ) -> io::Result<()> {
-    let (mut confirmed, mut news) = {
-        let server = server.borrow();
-        (server.confirmed.subscribe(), server.news.subscribe())
+    let Ok((mut confirmed, mut progress)) =
+        shard.get().map(|shard| (shard.watch_confirmations(), shard.watch_progress()))
+    else {
+        return Ok(());
     };
-    // The news of all clients would wake those that wait for elements too often.
-    let needs_news = !matches!(wait_for, WaitFor::Element(_));
+    // The progress of all clients would wake those that wait for elements too often.
+    let needs_progress = !matches!(wait_for, WaitFor::Element(_));
     let is_over = || {
-        wait_for.is_reached(&server.borrow()) || matches!(client.block.get(), Block::TimedOut | Block::Failed)
+        shard.with(|shard, global| wait_for.is_reached(shard, global)).unwrap_or(true)
+            || matches!(client.block.get(), Block::TimedOut | Block::Failed)
     };
     let over = async {
         while !is_over() {
-            // Both senders live as long as the server.
+            // The senders are gone only with the shard, which ends the wait.
             tokio::select! {
-                _ = confirmed.changed(), if needs_news => {},
-                _ = news.changed(), if needs_news => {},
+                _ = confirmed.changed(), if needs_progress => {},
+                _ = progress.changed(), if needs_progress => {},
                 () = client.unblocked.notified() => {},
             }
         }
@@ -481,4 +468,24 @@ async fn read(
     let count = reader.read_buf(input).await?;
     client.buffers.set(Buffer::Input, input.len());
     Ok(count)
+}
+
+/// Sends the remaining replies and messages of a connection that a stop closes. Further input is discarded.
+async fn flush(session: &mut Session, reader: &mut ReadEnd, outgoing: &Outgoing) {
+    let replies = async {
+        outgoing.finish().await?;
+        session.deliver_waiting();
+        if !session.out.is_full() {
+            outgoing.take(&mut session.out.bytes);
+        }
+        outgoing.finish().await
+    };
+    let mut input = vec![0; 4 << 10];
+    // The client may have to write a whole pipeline before it reads.
+    let discard = async {
+        while reader.read(&mut input).await.is_ok_and(|length| length > 0) {}
+        pending().await
+    };
+    let sent = tokio::select! { sent = replies => sent, never = discard => never };
+    while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..))) {}
 }

@@ -4,17 +4,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-use crate::acl::DEFAULT;
 use crate::client::connection;
-use crate::logging::Level;
-use crate::registry::buffers::Buffers;
-use crate::server::Client;
-use crate::shard::Handle;
-use crate::{Config, StartError, TICK};
+use crate::server::handle::ServerHandle;
+use crate::tasks::TICK;
+use crate::{Config, StartError};
 
 /// Number of further ports that are tried if the requested one is in use.
 const PORTS: u16 = 100;
@@ -63,14 +60,14 @@ async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListen
     Ok((listeners, port))
 }
 
-pub(crate) async fn accept_all(server: Rc<Handle>, listener: TcpListener, is_encrypted: bool) {
+pub(crate) async fn accept_all(server: ServerHandle, listener: TcpListener, is_encrypted: bool) {
     loop {
         let Ok((socket, address)) = listener.accept().await else {
             // The process is out of file descriptors. Some will soon be free again.
             sleep(TICK).await;
             continue;
         };
-        let client = admit(&server, &socket, address);
+        let client = server.borrow_mut().admit(&socket, address);
         let server = Rc::clone(&server);
         // An error of one client's connection has no effect on others.
         spawn_local(async move {
@@ -80,45 +77,4 @@ pub(crate) async fn accept_all(server: Rc<Handle>, listener: TcpListener, is_enc
             }
         });
     }
-}
-
-/// Registers a client. Returns the error if there are too many.
-pub(crate) fn admit(
-    server: &Rc<Handle>,
-    socket: &TcpStream,
-    address: SocketAddr,
-) -> Result<Rc<Client>, &'static str> {
-    let mut server = server.borrow_mut();
-    server.stats.connections += 1;
-    let max = server.config.max_clients_per_address;
-    let is_same = |client: &&Rc<Client>| client.ip == Some(address.ip());
-    let problem = if server.clients.len() >= server.config.max_clients {
-        "ERR max number of clients reached"
-    } else if max > 0 && server.clients.values().filter(is_same).count() >= max {
-        "ERR max number of clients from this address reached"
-    } else {
-        ""
-    };
-    if !problem.is_empty() {
-        server.stats.refused += 1;
-        return Err(problem);
-    }
-    server.last_client += 1;
-    let (id, since) = (server.last_client, server.site.store.now());
-    let local = socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string());
-    let client = Client {
-        id,
-        address: address.to_string(),
-        ip: Some(address.ip()),
-        local,
-        since,
-        user: DEFAULT.to_owned().into(),
-        heard: since.into(),
-        buffers: Buffers::new(&server.budget),
-        ..Client::default()
-    };
-    let client = Rc::new(client);
-    server.logger.log(Level::Verbose, format!("client {id} connected from {address}"));
-    server.clients.insert(id, Rc::clone(&client));
-    Ok(client)
 }

@@ -3,6 +3,7 @@
 use quipu_store::{Output, Script};
 use smallvec::SmallVec;
 
+use super::fan_out;
 use crate::client::session::{After, Session};
 use crate::client::wait_for::WaitFor;
 use crate::net::resp::{Args, Request, parse, parse_similar};
@@ -23,7 +24,7 @@ pub(crate) enum Stop {
     Incomplete(usize),
     /// The replies must be sent, and other clients served, before more commands are executed.
     Full,
-    /// The client waits for a goal, or until a time in milliseconds is over.
+    /// The client waits for a condition, or until a time in milliseconds is over.
     Wait(WaitFor, u64),
     /// A script continues.
     Script(Box<Script>),
@@ -42,15 +43,15 @@ impl Stop {
 
 /// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
 pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
-    let (mut at, mut commands) = (0, SmallVec::new());
-    if !server.enter(session.range) {
-        session.lose_shard(server);
-    }
+    let mut at = 0;
+    let mut commands = SmallVec::new();
+    session.check_shard(server);
     while at < input.len() {
         if at >= SHARE {
             return (at, Stop::Full);
         }
-        server.make_room();
+        let (shard, global) = session.shard_mut(server);
+        shard.make_room(global);
         read_ahead(&input[at..], session.is_authorized, &mut commands);
         if commands.is_empty() {
             session.client.input.set(input.len() - at);
@@ -61,16 +62,18 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             at += length;
         }
         let arg = |args: &Args<'a>, index| args.get(index).copied().unwrap_or_default();
-        if !server.is_divided() {
+        if !server.shards.has_several() {
             let names = commands.iter().map(|(args, _)| [1, 2].map(|index| arg(args, index)));
-            server.site.store.find_cells(names);
+            session.store(server).keys.find_cells(names);
         }
         for (index, (args, length)) in commands.iter().enumerate() {
             session.client.input.set(input.len() - at);
-            if !server.is_divided() {
-                server.site.store.expect_cell(index);
+            if !server.shards.has_several() {
+                session.store(server).keys.expect_cell(index);
             }
-            if *length > server.max_bulk && args.iter().any(|arg| arg.len() > server.max_bulk) {
+            if *length > server.tunables.max_bulk
+                && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
+            {
                 session.out.error("ERR Protocol error: invalid bulk length");
                 return (at, Stop::Close);
             }
@@ -132,14 +135,14 @@ fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
     if session.client.waiting.get() > 0 {
         session.deliver_waiting();
     }
-    if server.is_divided() {
-        session.choose_shard(server, args);
+    if server.shards.has_several() {
+        fan_out::choose_shard(server, session, args);
     }
     let start = session.out.bytes.len();
     match session.execute(server, args) {
         after @ (After::Go | After::Yield) => {
             if session.out.bytes.get(start) == Some(&b'-') {
-                server.usage.note_error(&session.out.bytes[start..]);
+                server.command_stats.note_error(&session.out.bytes[start..]);
             }
             session.hush(start);
             if matches!(after, After::Yield) {

@@ -3,19 +3,20 @@
 use std::rc::Rc;
 
 use quipu_site::{Task, Wal};
-use quipu_store::{Command, Output, Script, flag};
+use quipu_store::{CommandSpec, Database, Output, Script, Store, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::acl::{DEFAULT, Occasion};
-use crate::client::commands::{self, Known, Transaction};
+use crate::acl::DEFAULT;
+use crate::client::commands::{self, Transaction};
 use crate::client::wait_for::WaitFor;
-use crate::clock;
-use crate::cluster::Touched;
 use crate::net::resp::Writer;
-use crate::pubsub::channels::{Outbox, Push, Subscriptions};
-use crate::pubsub::monitor;
+use crate::pubsub::channels::Subscriptions;
 use crate::registry::buffers::Buffer;
-use crate::server::{Client, Server};
+use crate::registry::client::{Client, ClientState};
+use crate::registry::push::{Outbox, Push};
+use crate::server::Server;
+use crate::shard::Shard;
+use crate::shard::global::Global;
 
 /// The next step of a connection after a command.
 #[derive(Default)]
@@ -27,7 +28,7 @@ pub(crate) enum After {
     Yield,
     /// Sends its replies and ends.
     Close,
-    /// Replies once the goal is reached, or the time in milliseconds is over. 0 means no limit.
+    /// Replies once a condition holds, or the time in milliseconds is over. 0 means no limit.
     Wait(WaitFor, u64),
     /// Continues a script.
     Script(Box<Script>),
@@ -45,6 +46,15 @@ pub(crate) enum Silence {
     /// The reply to this command is left out.
     This,
     All,
+}
+
+/// The changes of one shard on which a client's replies depend.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Touched {
+    pub(super) range: u16,
+    /// The position in the WAL before which the client's changes are.
+    pub(super) wrote: u64,
+    pub(super) has_written: bool,
 }
 
 /// The state of one connection.
@@ -74,28 +84,24 @@ pub(crate) struct Session {
     pub(crate) reads_here: bool,
     /// False for a client over HTTP, which gets only replies.
     pub(crate) gets_messages: bool,
-    /// The range of the shard that the client uses.
-    pub(crate) range: u16,
-    /// Other shards on which the replies depend that are not handed over yet.
-    pub(crate) touched: Vec<Touched>,
     /// True after `PSYNC`, which only replicas call.
     pub(crate) is_replica: bool,
+    /// The range of the client's latest command.
+    range: u16,
+    /// Other shards on which the replies depend that are not handed over yet.
+    pub(super) touched: Vec<Touched>,
     /// The last command, if it was one of the store, and its name as the client wrote it.
-    last: Option<&'static Command>,
+    last: Option<&'static CommandSpec>,
     spelling: Vec<u8>,
 }
 
 impl Session {
-    pub(crate) fn new(
-        outbox: Outbox,
-        messages: UnboundedReceiver<Push>,
-        is_authorized: bool,
-        range: u16,
-    ) -> Self {
+    pub(crate) fn new(server: &Server, client: &Rc<Client>) -> Self {
+        let (outbox, messages) = client.open_outbox();
         Self {
-            client: Rc::clone(&outbox.client),
+            client: Rc::clone(client),
             out: Writer::default(),
-            is_authorized,
+            is_authorized: server.acl.users().is_open(),
             database: 0,
             transaction: Transaction::default(),
             subscriptions: Subscriptions::default(),
@@ -109,254 +115,114 @@ impl Session {
             asked: None,
             reads_here: false,
             gets_messages: true,
-            range,
-            touched: Vec::new(),
             is_replica: false,
+            range: server.shards.first().range(),
+            touched: Vec::new(),
             last: None,
             spelling: Vec::new(),
         }
     }
 
-    /// Executes a command and writes its reply.
-    #[expect(clippy::inline_always, reason = "each command passes here")]
-    #[inline(always)]
-    pub(crate) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> After {
-        if args.is_empty() {
-            return After::Go;
-        }
-        server.stats.commands += 1;
-        let Some(command) = self.find(args) else {
-            self.transaction.spoil();
-            self.last = None;
-            self.client.command.set("NULL");
-            // The store writes the error for unknown commands.
-            server.site.store.execute(args, &mut self.out);
-            return After::Go;
-        };
-        if server.has_script()
-            && let Some(held) = server.hold(command)
-        {
-            return held.unwrap_or_else(|busy| {
-                self.refuse(server, command, busy);
-                After::Go
-            });
-        }
-        let max = server.config.max_commands;
-        if max > 0
-            && let Some(problem) = self.client.check_rate(max, server.site.store.now())
-        {
-            self.refuse(server, command, &problem);
-        } else if let Err(problem) = self.check(server, command, args) {
-            if server.has_new_room() {
-                return After::Retry;
-            }
-            if !self.move_unlogged(server, command, args, &problem) {
-                self.refuse(server, command, &problem);
-            }
-        } else if server.acl.is_on
-            && !command.spec().has(flag::NO_AUTH)
-            && let Some(problem) = server.deny(&self.client, command, args, Occasion::Sent)
-        {
-            self.refuse(server, command, &problem);
-        } else if (server.pause.is_some()
-            || server.eviction.is_behind
-            || server.is_backlogged.get()
-            || server.site.is_clock_unverified())
-            && server.is_paused(self, command)
-            || server.congestion.is_any() && server.throttles(self, command, args)
-        {
-            return After::Retry;
-        } else if self.transaction.is_open() && !command.spec().has(flag::NO_QUEUE) {
-            match self.transaction.push(command, args) {
-                Ok(()) => self.out.status("QUEUED"),
-                Err(problem) => self.refuse(server, command, problem),
-            }
-            self.show_state();
-        } else if !(server.is_divided() && self.run_everywhere(server, command, args)) {
-            self.run(server, command, args);
-        }
-        if matches!(self.after, After::Go) { After::Go } else { std::mem::take(&mut self.after) }
+    /// Returns the range of the client's latest command.
+    pub(crate) const fn range(&self) -> u16 {
+        self.range
     }
 
-    /// Returns the command that a line of arguments calls. Most clients repeat the same command many times.
+    /// Returns the shard of the running command. [`Session::check_shard`] has made sure that the server holds it.
+    #[inline]
+    pub(crate) fn shard<'a>(&self, server: &'a Server) -> &'a Shard {
+        server.shards.get_or_first(self.range)
+    }
+
+    /// Returns the shard of the running command for changes, with the global state.
+    #[inline]
+    pub(crate) fn shard_mut<'a>(&self, server: &'a mut Server) -> (&'a mut Shard, &'a mut Global) {
+        (server.shards.get_or_first_mut(self.range), &mut server.global)
+    }
+
+    /// Returns the store of the running command.
+    #[inline]
+    pub(crate) fn store<'a>(&self, server: &'a mut Server) -> &'a mut Store {
+        &mut self.shard_mut(server).0.site.store
+    }
+
+    /// Returns the selected database in a store. Replies with an error if the store's format lacks it.
+    #[inline]
+    pub(super) fn selected(&mut self, store: &Store) -> Option<Database> {
+        store.database(self.database).inspect_err(|problem| self.out.error(problem)).ok()
+    }
+
+    /// Continues in the first shard if the client's has moved to another server while it waited.
+    #[inline]
+    pub(super) fn check_shard(&mut self, server: &Server) {
+        if !server.shards.holds(self.range) {
+            self.range = server.shards.first().range();
+            self.wrote = 0;
+            self.has_written = false;
+        }
+    }
+
+    /// Continues in another shard, if this server has it.
+    pub(super) fn move_to(&mut self, server: &mut Server, range: u16) {
+        if range != self.range
+            && let Some(shard) = server.shards.get_mut(range)
+        {
+            self.leave_shard();
+            self.range = range;
+            shard.set_time(&server.global);
+        }
+    }
+
+    /// Notes what the replies so far depend on.
+    pub(super) fn leave_shard(&mut self) {
+        self.touched.push(Touched {
+            range: self.range,
+            wrote: std::mem::take(&mut self.wrote),
+            has_written: std::mem::take(&mut self.has_written),
+        });
+    }
+
+    /// Returns the command that `args` call. Most clients repeat the same command many times.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn find(&mut self, args: &[&[u8]]) -> Option<Known> {
-        if let Some(last) = self.last
-            && self.spelling == args[0]
-        {
-            return Some(Known::Store(last));
+    pub(super) fn find(&mut self, args: &[&[u8]]) -> Option<&'static CommandSpec> {
+        if self.last.is_some() && self.spelling == args[0] {
+            return self.last;
         }
-        let command = Known::find(args)?;
-        self.client.command.set(command.name());
+        let command = commands::find(args);
+        self.client.command.set(command.map_or("NULL", |command| command.name));
         // A command with subcommands may have another one next time.
-        self.last = command.of_store().filter(|command| !command.has(flag::CONTAINER | flag::SUBCOMMAND));
+        self.last =
+            command.filter(|command| command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND));
         self.spelling.clear();
-        self.spelling.extend_from_slice(args[0]);
-        Some(command)
-    }
-
-    /// Replies with an error, which also ends the transaction or makes it fail.
-    #[cold]
-    fn refuse(&mut self, server: &mut Server, command: Known, problem: &str) {
-        server.usage.refuse(command);
-        if command.name() == "exec" {
-            self.transaction.end(server);
-            self.show_state();
-            let problem = problem.strip_prefix("ERR ").unwrap_or(problem);
-            self.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
-        } else {
-            self.transaction.spoil();
-            self.out.error(problem);
+        if self.last.is_some() {
+            self.spelling.extend_from_slice(args[0]);
         }
+        command
     }
 
-    /// Makes the checks that all commands have in common, and returns the error of the first that fails.
+    /// Notes that the client waits for the shard's next frame, which will have its changes.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    fn check(&self, server: &Server, command: Known, args: &[&[u8]]) -> Result<(), String> {
-        let name = command.name();
-        command.spec().check(&args[1..])?;
-        if !self.gets_messages && command.spec().has(flag::NO_REPLY) {
-            return Err("ERR this command has no reply over HTTP".to_owned());
-        }
-        if !self.is_authorized && !command.spec().has(flag::NO_AUTH) {
-            return Err("NOAUTH Authentication required.".to_owned());
-        }
-        if !self.out.is_resp3 && !self.subscriptions.is_empty() && !command.spec().has(flag::ALLOW_SUBSCRIBED)
-        {
-            return Err(format!(
-                "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-            ));
-        }
-        if self.transaction.is_open() && command.spec().has(flag::NO_MULTI) {
-            return Err("ERR Command not allowed inside a transaction".to_owned());
-        }
-        if command.spec().has_reserved_key(args) {
-            return Err("ERR this key is reserved for the server".to_owned());
-        }
-        if server.ranges.is_some()
-            && let Some(problem) = server.misplaced(&self.client, command, args)
-        {
-            return Err(problem);
-        }
-        match command {
-            Known::Store(command) => match server.refusal(command.writes, command.grows) {
-                None => Ok(()),
-                Some(_) => server.refusal_of_call(command, args).map_or(Ok(()), Err),
-            },
-            Known::Server(_) if command.spec().has(flag::NEEDS_DATA) => {
-                server.refusal(false, false).map_or(Ok(()), Err)
-            }
-            Known::Server(_) => Ok(()),
-        }
-    }
-
-    /// Executes a command that was checked, in the entered shard.
-    #[expect(clippy::inline_always, reason = "each command passes here")]
-    #[inline(always)]
-    pub(crate) fn run(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
-        let start = self.out.bytes.len();
-        let is_timed = server.usage.count(command) || server.slow.measures(command) || server.latency.is_on();
-        if is_timed || server.tracking.is_on() || !server.monitors.is_empty() {
-            self.run_observed(server, command, args, is_timed);
-        } else {
-            self.perform(server, command, args);
-        }
-        if self.out.bytes.get(start) == Some(&b'-') {
-            server.usage.fail(command);
-            if self.transaction.is_running() {
-                // The reply to EXEC itself is a list.
-                server.usage.note_error(&self.out.bytes[start..]);
-            }
-        }
-    }
-
-    #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
-    #[inline(always)]
-    fn perform(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
-        match command {
-            Known::Store(known) if known.is_script() => self.run_script(server, known, args),
-            // In a transaction, nothing waits.
-            Known::Store(known)
-                if known.can_wait() && !self.transaction.is_running() && known.waits(&args[1..]) =>
-            {
-                self.run_waiting(server, known, args);
-            }
-            Known::Store(known) if server.site.may_forward() && self.forward(server, known, args) => {}
-            Known::Store(known) => {
-                if let Err(problem) = server.site.store.select(self.database) {
-                    return self.out.error(problem);
-                }
-                if !known.writes {
-                    server.site.store.count_lookups(known, &args[1..]);
-                }
-                let before = server.before(known, args);
-                server.site.store.set_no_touch(self.client.is_no_touch.get());
-                server.site.store.run(known, &args[1..], &mut self.out);
-                server.site.store.set_no_touch(false);
-                server.site.store.select_all();
-                if let Some(before) = before {
-                    server.report(before);
-                }
-                if known.writes {
-                    self.note_write(server);
-                    if !self.transaction.is_running() {
-                        server.serve_waiting();
-                    }
-                }
-            }
-            Known::Server(known) => commands::run(known, server, self, args),
-        }
-    }
-
-    /// Executes a command for those who measure it, or follow keys or commands.
-    #[inline(never)]
-    fn run_observed(&mut self, server: &mut Server, command: Known, args: &[&[u8]], is_timed: bool) {
-        let begin = is_timed.then(clock::instant);
-        if server.tracking.is_on()
-            && let Known::Store(known) = command
-        {
-            server.note_reads(self.client.id, self.database, known, args);
-        }
-        self.perform(server, command, args);
-        if server.tracking.is_on() {
-            server.tell_stale(Some(self.client.id));
-            let is_over =
-                !(self.transaction.is_open() || self.transaction.is_running() || server.has_script());
-            if is_over && !command.name().starts_with("client|") {
-                server.end_choice(self.client.id);
-            }
-        }
-        // After RESET, the client itself is no monitor.
-        // A script is shown before its commands.
-        let is_script = command.of_store().is_some_and(Command::is_script);
-        if !server.monitors.is_empty() && !command.spec().has(flag::UNMONITORED) && !is_script {
-            monitor::show(server, self, args);
-        }
-        if let Some(begin) = begin {
-            let took = begin.elapsed();
-            server.usage.time(command, took);
-            let now = server.site.store.now();
-            server.latency.note(
-                if command.spec().is_quick() { "fast-command" } else { "command" },
-                took,
-                now,
-            );
-            server.slow.note(took, now, &self.client, args);
-        }
-    }
-
-    /// Notes that the client waits for the next frame, which will have its changes.
-    #[expect(clippy::inline_always, reason = "each command passes here")]
-    #[inline(always)]
-    pub(crate) fn note_write(&mut self, server: &Server) {
-        if let Some(following) = &server.following {
+    pub(crate) fn note_write(&mut self, server: &mut Server) {
+        let (shard, global) = self.shard_mut(server);
+        if let Some(following) = global.migration.following() {
             following.progress.note_write(&self.client.address);
         }
-        self.wrote = server.wal.end() + 1;
+        self.wrote = shard.wal.end() + 1;
         self.has_written = true;
-        server.note_backlog();
+        shard.backlog.note_write(&shard.site.store);
+    }
+
+    /// Notes a write, and serves the clients that it unblocks. In a transaction they wait for its end.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(super) fn finish_write(&mut self, server: &mut Server) {
+        self.note_write(server);
+        if !self.transaction.is_running() {
+            let (shard, global) = self.shard_mut(server);
+            shard.serve_blocked(global);
+        }
     }
 
     /// Completes the reply to a command that has waited. It is the only one in the buffer.
@@ -380,10 +246,11 @@ impl Session {
         };
     }
 
-    /// Replies once a goal is reached. In a transaction, replies at once.
-    pub(crate) fn wait(&mut self, server: &mut Server, wait_for: WaitFor, millis: u64) {
-        if self.transaction.is_running() || wait_for.is_reached(server) {
-            wait_for.answer(server, &mut self.out);
+    /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.
+    pub(crate) fn wait(&mut self, server: &Server, wait_for: WaitFor, millis: u64) {
+        let shard = self.shard(server);
+        if self.transaction.is_running() || wait_for.is_reached(shard, &server.global) {
+            wait_for.answer(shard, &mut self.out);
         } else {
             self.after = After::Wait(wait_for, millis);
         }
@@ -391,14 +258,20 @@ impl Session {
 
     /// Resets the session, and removes everything of it from the server except the client's entry.
     pub(crate) fn reset(&mut self, server: &mut Server) {
-        server.enter(self.range);
-        self.transaction.end(server);
+        self.transaction.end(&mut server.shards);
         self.abandon(server);
         self.reads_here = false;
-        self.subscriptions.end(server, self.client.id);
-        server.monitors.retain(|monitor| monitor.client.id != self.client.id);
-        server.drop_script(self.client.id);
-        server.end_tracking(self.client.id);
+        for is_pattern in [false, true] {
+            for name in self.subscriptions.list(is_pattern) {
+                self.unsubscribe(server, is_pattern, &name);
+            }
+        }
+        server.monitors.remove(self.client.id);
+        // The changes of a paused script stay, as after an error.
+        if server.global.script.end(self.client.id).is_some() {
+            self.shard(server).request_commit();
+        }
+        server.set_tracking(&self.client, None);
         self.client.name.take();
         self.client.is_no_touch.set(false);
         self.client.buffers.is_protected.set(false);
@@ -406,14 +279,27 @@ impl Session {
         self.silence = Silence::None;
         self.out.is_resp3 = false;
         self.client.user.replace(DEFAULT.to_owned());
-        self.is_authorized = server.acl.users.is_open();
+        self.is_authorized = server.acl.users().is_open();
         self.show_state();
+    }
+
+    /// Removes the client from the server, after its connection has ended.
+    pub(crate) fn close(&mut self, server: &mut Server) {
+        self.reset(server);
+        server.global.clients.remove(&self.client);
+    }
+
+    pub(super) fn unsubscribe(&mut self, server: &mut Server, is_pattern: bool, name: &[u8]) {
+        let (shard, global) = self.shard_mut(server);
+        if self.subscriptions.remove(&mut global.channels, is_pattern, name, self.client.id) {
+            shard.note_subscribers(&global.channels, is_pattern, name, false);
+        }
     }
 
     /// Updates the state that `CLIENT LIST` shows.
     pub(crate) fn show_state(&self) {
         let (names, patterns) = self.subscriptions.counts();
-        let state = crate::server::ClientState {
+        let state = ClientState {
             names,
             patterns,
             queued: self.transaction.queued(),
@@ -423,5 +309,63 @@ impl Session {
         self.client.state.set(state);
         self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
         self.client.buffers.set(Buffer::Subscriptions, self.subscriptions.bytes());
+    }
+
+    /// Writes the messages that wait for the client. This happens before each command: a client that has just unsubscribed
+    /// or called `RESET` would take a later message for a reply.
+    #[inline]
+    pub(crate) fn deliver_waiting(&mut self) {
+        while self.client.waiting.get() > 0
+            && let Ok(message) = self.messages.try_recv()
+        {
+            self.deliver(&message);
+        }
+    }
+
+    /// Writes a message that is not a reply.
+    pub(crate) fn deliver(&mut self, message: &Push) {
+        self.client.waiting.update(|waiting| waiting - message.size());
+        match message {
+            Push::Line(line) => self.out.bytes.extend_from_slice(line),
+            Push::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),
+            Push::NoRedirect(client) if self.out.is_resp3 => {
+                self.out.push(2);
+                self.out.bulk(b"tracking-redir-broken");
+                self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
+            }
+            Push::NoRedirect(_) | Push::Rest => {}
+            Push::Published { pattern, channel, payload } => {
+                self.out.push(if pattern.is_some() { 4 } else { 3 });
+                self.out.bulk(if pattern.is_some() { b"pmessage" } else { b"message" });
+                if let Some(pattern) = pattern {
+                    self.out.bulk(pattern);
+                }
+                self.out.bulk(channel);
+                self.out.bulk(payload);
+            }
+        }
+    }
+
+    /// Writes that copies are out of date. RESP2 knows such messages only as published ones.
+    fn deliver_stale(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
+        if self.out.is_resp3 {
+            self.out.push(2);
+            self.out.bulk(b"invalidate");
+        } else if is_redirected && !self.subscriptions.is_empty() {
+            self.out.push(3);
+            self.out.bulk(b"message");
+            self.out.bulk(b"__redis__:invalidate");
+        } else {
+            return;
+        }
+        match keys {
+            Some(keys) => {
+                self.out.array(keys.len());
+                for key in keys {
+                    self.out.bulk(key);
+                }
+            }
+            None => self.out.null(),
+        }
     }
 }

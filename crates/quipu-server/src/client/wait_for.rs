@@ -1,14 +1,21 @@
-//! Conditions for commands that wait for sites.
+//! The conditions that a command can wait for.
 
+use std::fs::File;
 use std::sync::Arc;
 
 use quipu_crdt::VersionVector;
 use quipu_site::Outcome;
-use quipu_store::Output;
+use quipu_store::{Output, play};
 
-use crate::migration::FollowProgress;
+use super::forward::unreachable_home;
+use crate::migration::progress::FollowProgress;
 use crate::net::resp::Writer;
-use crate::server::Server;
+use crate::shard::Shard;
+use crate::shard::global::Global;
+
+/// The error for a command whose outcome is unknown.
+const UNKNOWN: &str =
+    "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
 
 /// A condition that a client waits for.
 #[derive(Debug)]
@@ -19,57 +26,84 @@ pub(crate) enum WaitFor {
     Version(VersionVector),
     /// A home has answered the request with this number.
     Answer(u64),
-    /// The same for a command that waits for an element.
+    /// The command with this request number has its element.
     Element(u64),
     /// The save with this number has ended.
     Saved(u64),
-    /// The same for a client that gets the file.
+    /// The save with this number has ended, and its client gets the file.
     Sent(u64),
     /// This site no longer follows a Redis.
     Independent(Arc<FollowProgress>),
 }
 
 impl WaitFor {
-    pub(crate) fn is_reached(&self, server: &Server) -> bool {
+    pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
         match self {
-            Self::Sites { wanted, position } => sites_with(server, *position) >= *wanted,
-            Self::Version(version) => !server.site.is_loading() && server.site.store.knows(version),
-            Self::Answer(number) | Self::Element(number) => server.answers.contains_key(number),
-            Self::Saved(number) | Self::Sent(number) => server.saves.has_ended(*number),
-            Self::Independent(_) => server.following.is_none(),
+            Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
+            Self::Version(version) => knows(shard, version),
+            Self::Answer(number) | Self::Element(number) => shard.requests.answer(*number).is_some(),
+            Self::Saved(number) | Self::Sent(number) => shard.saves.has_ended(*number),
+            Self::Independent(_) => global.migration.following().is_none(),
         }
     }
 
-    /// Returns true if the goal is reached and there is something to reply with. A wait for an element can end without one.
-    pub(crate) fn has_reply(&self, server: &Server) -> bool {
-        let is_empty = |number| server.answers.get(number) == Some(&Outcome::Reply(Vec::new()));
-        self.is_reached(server) && !matches!(self, Self::Element(number) if is_empty(number))
+    /// Returns true if the condition holds and there is something to reply with. A wait for an element can end without one.
+    pub(super) fn has_reply(&self, shard: &Shard, global: &Global) -> bool {
+        let is_empty = |number| shard.requests.answer(number) == Some(&Outcome::Reply(Vec::new()));
+        self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
     /// Returns true if the client need not wait to the end.
-    pub(crate) const fn can_time_out(&self) -> bool {
+    pub(super) const fn can_time_out(&self) -> bool {
         !matches!(self, Self::Answer { .. })
     }
 
-    /// Writes the reply, after the goal is reached or the time is over.
-    pub(crate) fn answer(&self, server: &mut Server, out: &mut Writer) {
+    /// Ends a wait for an element whose time is over. Returns true if the home may just have taken one for it.
+    pub(super) fn has_late_answer(&self, shard: &mut Shard) -> bool {
+        let is_late = matches!(self, Self::Element(number) if shard.requests.answer(*number).is_none() && shard.site.end_waiting(*number));
+        if is_late {
+            // A link tells the home.
+            shard.notify_progress();
+        }
+        is_late
+    }
+
+    /// Writes the reply, once the condition holds or the time is over. Returns a file that must follow it.
+    pub(super) fn answer(&self, shard: &Shard, out: &mut Writer) -> Option<File> {
         match self {
-            Self::Sites { position, .. } => out.integer(sites_with(server, *position)),
-            Self::Sent(_) => server.open_saved(out),
-            Self::Saved(_) if let Some(problem) = &server.saves.problem => {
-                out.error(&format!("ERR cannot save: {problem}"));
+            Self::Sites { position, .. } => out.integer(sites_with(shard, *position)),
+            Self::Sent(_) => match shard.saves.open(shard.directory()) {
+                Ok((file, size)) => {
+                    out.bytes.extend(format!("${size}\r\n").into_bytes());
+                    return Some(file);
+                }
+                Err(problem) => out.error(&format!("ERR cannot save: {problem}")),
+            },
+            Self::Saved(_) if let Some(problem) = shard.saves.problem() => {
+                out.error(&format!("ERR cannot save: {problem}"))
             }
             Self::Saved(_) => out.status("OK"),
             Self::Independent(progress) => out.status(&progress.farewell()),
-            Self::Version(_) if self.is_reached(server) => out.status("OK"),
+            Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
-            Self::Element(_) if !self.has_reply(server) => out.null_array(),
-            Self::Answer(number) | Self::Element(number) => server.write_answer(*number, out),
+            // The outcome stays with the shard, for the case that it exceeds the client's output limit.
+            Self::Answer(number) | Self::Element(number) => match (self, shard.requests.answer(*number)) {
+                (Self::Element(_), None) => out.null_array(),
+                (Self::Element(_), Some(Outcome::Reply(reply))) if reply.is_empty() => out.null_array(),
+                (_, Some(Outcome::Reply(reply))) => play(reply, out),
+                (_, Some(Outcome::Refused(home))) => out.error(&unreachable_home(home)),
+                (_, Some(Outcome::Unknown) | None) => out.error(UNKNOWN),
+            },
         }
+        None
     }
 }
 
-fn sites_with(server: &Server, position: u64) -> i64 {
-    let there = server.site.peers().filter(|(_, peer)| peer.known() >= position.max(1)).count();
+fn knows(shard: &Shard, version: &VersionVector) -> bool {
+    !shard.site.is_loading() && shard.site.store.knows(version)
+}
+
+fn sites_with(shard: &Shard, position: u64) -> i64 {
+    let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(1)).count();
     i64::try_from(there).unwrap_or(i64::MAX)
 }

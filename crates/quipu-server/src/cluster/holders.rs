@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use quipu_store::lean;
+use quipu_store::ordered;
 
 /// A server with the ranges that it serves. Servers tell it each other in this form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl Holders {
         self.0.retain(|known| known.holder.address() != holder.address());
         self.0.push(KnownHolder { holder, is_near, heard });
         // Those on other machines are in the same order everywhere.
-        lean::sort_by_key(&mut self.0, place);
+        ordered::sort_by_key(&mut self.0, place);
     }
 
     /// Forgets the servers that were silent since a time.

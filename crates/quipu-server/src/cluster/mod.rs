@@ -1,68 +1,50 @@
-//! Keys spread over servers, as in Redis Cluster.
+//! Sharding, as in Redis Cluster.
 //!
-//! The name of a key decides its slot, and the slots are divided into ranges. Each range is a keyspace of its own, with its own sites, homes
-//! and log. A server holds some ranges, each as a [shard](crate::shard), and sends clients with other keys to a server that holds theirs.
+//! The name of a key decides its slot, and the slots are divided into ranges. Each range is a keyspace of its own, with its own sites,
+//! homes and WAL. A server holds some ranges, each as a shard, and redirects clients with other keys.
 //!
-//! - `slots.rs`: the slot of a key. `map.rs`: the servers that hold each range. `relay.rs`: published messages for clients at other servers.
-//! - `route.rs`: the shard of a command. `everywhere.rs`: commands that concern all shards. `moves.rs`: taking ranges, and giving them up.
-//!   `held.rs`: the result of that, for the next start. `shared.rs`: the users and functions of all ranges.
+//! `holders.rs` has the servers that hold each range, and `route.rs` the redirections.
+//!
+//! Imports: `clock`, `config`, `net`, `pubsub`, `registry`, `slots`.
 
 pub(crate) mod holders;
 pub(crate) mod route;
 
 use std::collections::BTreeSet;
 
-use tokio::task::JoinHandle;
-
-use quipu_store::lean;
+use quipu_store::ordered;
 
 use crate::clock::steady;
 use crate::config::Config;
-pub(crate) use crate::config::holding::listed;
-use crate::replication::relay::Relay;
-pub(crate) use crate::slots::SLOTS;
-pub use crate::slots::{Range, numbers, slot};
-use crate::small_map::SmallMap;
+use crate::config::holding::Holding;
+use crate::pubsub::relay::Relay;
+use crate::slots::Range;
 use holders::{Holder, Holders};
-pub(crate) use route::{CROSS_SLOT, IN_SCRIPT, Node, Touched};
 
 /// Time after which a silent server counts as gone, in milliseconds.
 const SILENCE: u64 = 3000;
 
-/// The ranges that a server holds.
-#[derive(Clone, Debug)]
-pub struct Holding {
-    /// The number of ranges in the cluster.
-    pub count: u16,
-    /// The ranges of each process on this machine. Their ports follow each other.
-    pub processes: Vec<Vec<u16>>,
-    /// The place of this process among them.
-    pub place: usize,
-}
-
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
-    pub(crate) count: u16,
+    count: u16,
     /// This server, as it describes itself to the others.
     me: Holder,
-    pub(crate) map: Holders,
+    map: Holders,
     /// The time at which this server last heard its own notice. Without that, the silence of others says nothing.
     echo: u64,
     /// The ranges that this server should hold.
-    pub(crate) wanted: BTreeSet<u16>,
+    wanted: BTreeSet<u16>,
     /// The ranges whose clients it sends to others.
     leaving: BTreeSet<u16>,
     /// The range that it gives up. No write is accepted there, even if the other server disappears: the directory is about to be removed.
-    pub(crate) giving: Option<u16>,
-    /// The tasks of each shard.
-    pub(crate) tasks: SmallMap<u16, JoinHandle<()>>,
-    pub(crate) relay: Relay,
-    pub(crate) merged: crate::server::replicated::Merged,
+    giving: Option<u16>,
+    /// The local port that accepts only TLS.
+    tls_port: Option<u16>,
 }
 
 impl Ranges {
     /// Begins with what the settings say about this machine.
-    pub(crate) fn new(holding: &Holding, config: &Config, port: u16) -> Self {
+    pub(crate) fn new(holding: &Holding, config: &Config, port: u16, relay: &mut Relay) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
         let own = holding.held(&config.data, holding.place);
@@ -74,7 +56,7 @@ impl Ranges {
             held: own.clone(),
             count: holding.count,
         };
-        let (mut map, mut relay) = (Holders::default(), Relay::default());
+        let mut map = Holders::default();
         let beside = |port: u16, place: usize| {
             let port = usize::from(port) + place;
             u16::try_from(port.saturating_sub(holding.place)).unwrap_or_default()
@@ -89,19 +71,15 @@ impl Ranges {
             }
             map.hear(neighbour, true, (!is_silent).then(steady));
         }
-        let (wanted, leaving) = (lean::collect(own), BTreeSet::new());
-        let tasks = SmallMap::new();
         Self {
             count: holding.count,
             me,
             map,
             echo: steady(),
-            wanted,
-            leaving,
+            wanted: ordered::collect(own),
+            leaving: BTreeSet::new(),
             giving: None,
-            tasks,
-            relay,
-            merged: Vec::new(),
+            tls_port: config.tls.port,
         }
     }
 
@@ -133,7 +111,7 @@ impl Ranges {
     }
 
     /// Notes what another server says about itself. Returns the number of ranges that it knows, if that is another one.
-    pub(crate) fn hear(&mut self, notice: &[u8]) -> Option<u16> {
+    pub(crate) fn hear(&mut self, notice: &[u8], relay: &mut Relay) -> Option<u16> {
         // A later release may say something else.
         let holder = serde_json::from_slice::<Holder>(notice).ok()?;
         if holder.count != self.count {
@@ -144,7 +122,7 @@ impl Ranges {
             self.echo = steady();
         } else {
             let is_near = holder.host == self.me.host;
-            self.relay.add(holder.address());
+            relay.add(holder.address());
             self.map.hear(holder, is_near, Some(steady()));
         }
         None
@@ -170,8 +148,47 @@ impl Ranges {
 
     /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
     pub(crate) fn leave(&mut self) -> bool {
-        self.leaving = lean::collect(self.me.ranges.iter().copied());
+        self.leaving = ordered::collect(self.me.ranges.iter().copied());
         self.leaving.iter().all(|range| self.other_holder(*range).is_some())
+    }
+
+    /// Returns the ranges that this server should hold.
+    pub(crate) const fn wanted(&self) -> &BTreeSet<u16> {
+        &self.wanted
+    }
+
+    /// Sets the ranges that this server should hold. Fails if one that is `held` now would have no server.
+    pub(crate) fn set_wanted(
+        &mut self,
+        wanted: Vec<u16>,
+        held: &[u16],
+        can_move: bool,
+    ) -> Result<(), &'static str> {
+        if wanted.iter().any(|range| *range >= self.count) {
+            return Err("there is no such range");
+        }
+        if !can_move && wanted != held {
+            return Err("the ranges can only move between servers with --shared-log");
+        }
+        if held.iter().any(|range| !wanted.contains(range) && self.other_holder(*range).is_none()) {
+            return Err("no other server holds one of these ranges: let another one take it first");
+        }
+        self.wanted = ordered::collect(wanted);
+        Ok(())
+    }
+
+    /// Stops trying to take a range.
+    pub(crate) fn cancel(&mut self, range: u16) {
+        self.wanted.remove(&range);
+    }
+
+    /// Returns the range that this server is giving up.
+    pub(crate) const fn giving(&self) -> Option<u16> {
+        self.giving
+    }
+
+    pub(crate) fn knows_server(&self, address: &str) -> bool {
+        self.map.all().any(|holder| holder.address() == address)
     }
 
     /// Returns another server that holds a range.

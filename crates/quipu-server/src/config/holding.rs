@@ -7,7 +7,18 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::cluster::{Holding, numbers};
+use crate::slots::numbers;
+
+/// The ranges that a server holds.
+#[derive(Clone, Debug)]
+pub struct Holding {
+    /// The number of ranges in the cluster.
+    pub count: u16,
+    /// The ranges of each process on this machine. Their ports follow each other.
+    pub processes: Vec<Vec<u16>>,
+    /// The place of this process among them.
+    pub place: usize,
+}
 
 impl Holding {
     /// Returns the ranges with which a process begins.

@@ -1,7 +1,13 @@
 //! The configuration of a server.
+//!
+//! `network.rs` has the settings of TLS, HTTP and the shared log, and `holding.rs` the ranges that each process holds.
+//!
+//! Imports: `error`, `logging`, `slots`.
 
 pub(crate) mod holding;
+pub(crate) mod network;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
@@ -10,11 +16,11 @@ use std::str::FromStr;
 
 use quipu_store::Policy;
 
-use crate::cluster::Holding;
-use crate::http::Http;
+use crate::error::StartError;
 use crate::logging::Level;
-use crate::net::tls::Tls;
-use crate::replication::shared_log::SharedLog;
+use crate::slots::Range;
+use holding::Holding;
+use network::{Http, SharedLog, Tls};
 
 /// Settings of a server.
 #[derive(Clone, Debug)]
@@ -167,6 +173,36 @@ impl Config {
         self.bind.iter().all(IpAddr::is_loopback)
     }
 
+    /// Returns a range by its number, if the keys are sharded.
+    pub(crate) fn range(&self, number: u16) -> Option<Range> {
+        self.ranges.as_ref().map(|holding| Range { number, count: holding.count })
+    }
+
+    /// Refuses settings that contradict each other, or leave the server open to other machines.
+    pub(crate) fn check(&self) -> Result<(), StartError> {
+        let is_missing = |text: &Option<String>| text.as_ref().is_none_or(String::is_empty);
+        let has_login = !is_missing(&self.password) || self.acl_file.is_some();
+        if !(self.is_local() || has_login && !is_missing(&self.secret)) {
+            return Err(StartError::Open);
+        }
+        if !(self.http.is_local() || has_login) {
+            return Err(StartError::OpenHttp);
+        }
+        if self.fsync == Fsync::Log && self.log.is_none() {
+            let reason = "`log` needs the address of a log that all sites share (--log)";
+            return Err(StartError::Setting { name: "fsync".to_owned(), reason });
+        }
+        if self.is_read_replica() && (self.alone || self.former == Former::Leaves) {
+            let reason = "this server does not change the cluster: leave out --alone and --rename";
+            return Err(StartError::Setting { name: "read-only".to_owned(), reason });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_read_replica(&self) -> bool {
+        self.log.as_ref().is_some_and(|log| log.only_reads)
+    }
+
     /// True if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
     pub const fn has_only_tls(&self) -> bool {
         self.tls.port.is_some() && self.port == 0 && !self.or_next_port
@@ -202,6 +238,38 @@ pub fn size(value: &str) -> Option<u64> {
         _ => return None,
     };
     number.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+/// The settings that have no flag. `CONFIG SET` and the configuration file change them.
+pub(crate) struct Tunables {
+    /// `timeout`, in seconds. 0 disables it.
+    pub(crate) idle_timeout: u32,
+    /// `tcp-keepalive`, in seconds. 0 disables it.
+    pub(crate) tcp_keepalive: u16,
+    /// `http-timeout`, in seconds.
+    pub(crate) http_timeout: u32,
+    /// `proto-max-bulk-len`, in bytes.
+    pub(crate) max_bulk: usize,
+    /// `busy-reply-threshold`: the time for which commands wait for a script, in milliseconds.
+    pub(crate) script_timeout: u64,
+    /// The values of settings that have no effect on this server.
+    pub(crate) ignored: BTreeMap<String, String>,
+    /// The names of the settings that clients have changed.
+    pub(crate) changed: BTreeSet<String>,
+}
+
+impl Default for Tunables {
+    fn default() -> Self {
+        Self {
+            idle_timeout: 0,
+            tcp_keepalive: 300,
+            http_timeout: 60,
+            max_bulk: 512 << 20,
+            script_timeout: 5000,
+            ignored: BTreeMap::new(),
+            changed: BTreeSet::new(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -14,11 +14,11 @@ use crate::client::connection::turn;
 use crate::client::session::Session;
 use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, WriteEnd};
-use crate::pubsub::channels::{Outbox, Push};
 use crate::registry::buffers::Buffer;
+use crate::registry::client::Client;
 use crate::registry::outgoing::Outgoing;
-use crate::server::{Client, Server};
-use crate::shard::Handle;
+use crate::server::Server;
+use crate::server::handle::ServerHandle;
 
 /// The memory that the conversion of replies to JSON may take: twice the limit of the replies, within these bounds.
 const MIN_CONVERSION: usize = 1 << 20;
@@ -100,20 +100,15 @@ pub(super) fn encode<W: AsRef<[u8]>>(args: &[W]) -> Vec<u8> {
 
 /// The client.
 pub(super) struct Caller {
-    pub(super) server: Rc<Handle>,
+    pub(super) server: ServerHandle,
     pub(super) session: Session,
     outgoing: Rc<Outgoing>,
 }
 
 impl Caller {
-    pub(super) fn new(server: Rc<Handle>, client: &Rc<Client>) -> Self {
-        let (sender, messages) = mpsc::unbounded_channel::<Push>();
-        let outbox = Outbox { client: Rc::clone(client), messages: sender.clone() };
-        // It was empty.
-        let _ = client.messages.set(sender);
-        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), outbox.clone()));
-        let range = server.borrow().first();
-        let mut session = Session::new(outbox, messages, false, range);
+    pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
+        let mut session = Session::new(&server.borrow(), client);
+        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.outbox.clone()));
         session.gets_messages = false;
         Self { server, session, outgoing }
     }
@@ -151,21 +146,18 @@ impl Caller {
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
         let mut server = self.server.borrow_mut();
-        let limit =
-            server.reply_limit(&self.session.client).saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION);
+        let limit = self
+            .session
+            .client
+            .reply_limit(server.global.config.max_memory)
+            .saturating_mul(2)
+            .clamp(MIN_CONVERSION, MAX_CONVERSION);
         if reply::conversion_size(&replies) > limit {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
         // The replies count until they have become a response.
         self.session.client.buffers.set(Buffer::Output, replies.len());
-        server.enforce_budget();
+        server.global.enforce_budget();
         replies
-    }
-
-    /// Removes the client from the server.
-    pub(super) fn leave(mut self) {
-        let mut server = self.server.borrow_mut();
-        self.session.reset(&mut server);
-        server.remove_client(&self.session.client);
     }
 }

@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use crate::registry::push::Push;
 use axum::body::{Body, Bytes};
 use axum::http::{Method, StatusCode};
 use hyper::body::Frame;
@@ -18,7 +19,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::sleep;
 
-use quipu_store::lean;
+use quipu_store::ordered;
 
 use super::call::Call;
 use super::caller::{Caller, Job, encode};
@@ -27,7 +28,6 @@ use super::leaderboards::entries;
 use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
-use crate::pubsub::channels::Push;
 use crate::pubsub::tracking::{Mode, Scope};
 use crate::registry::buffers::Buffer;
 
@@ -127,7 +127,7 @@ async fn begin(call: Call, Keys { key, prefix }: Keys) -> Result<Stream, Problem
     if !prefix.is_empty() {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
     }
-    let bytes = |texts: Vec<Text>| lean::collect(texts.into_iter().map(|text| text.0));
+    let bytes = |texts: Vec<Text>| ordered::collect(texts.into_iter().map(|text| text.0));
     let (events, stream) = mpsc::channel(1);
     let _ = call.desk.0.send(Job::Watch(Watch { keys: bytes(key), prefixes: bytes(prefix), events })).await;
     Ok(Stream(stream))
@@ -188,11 +188,14 @@ impl Watch {
         let mut messages = std::mem::replace(&mut caller.session.messages, mpsc::unbounded_channel().1);
         // A reader sees what this site has, even if another one decides about the key.
         caller.session.reads_here = true;
-        let client = caller.session.client.id;
+
         let scope = Scope::Prefixes(self.keys.union(&self.prefixes).cloned().collect());
-        caller.server.borrow_mut().begin_tracking(client, Mode { scope, ..Mode::default() });
+        caller
+            .server
+            .borrow_mut()
+            .set_tracking(&caller.session.client, Some(Mode { scope, ..Mode::default() }));
         self.send(caller, &mut messages).await;
-        caller.server.borrow_mut().end_tracking(client);
+        caller.server.borrow_mut().set_tracking(&caller.session.client, None);
         caller.session.messages = messages;
     }
 

@@ -9,6 +9,8 @@
 //! - `value.rs`, `reply.rs`, `problem.rs`: texts, numbers, replies and errors in JSON.
 //! - `commands.rs`, `counters.rs`, `events.rs`, `hashes.rs`, `leaderboards.rs`, `sets.rs`, `status.rs`,
 //!   `stocks.rs`, `strings.rs`: the endpoints.
+//!
+//! Imports: `client`, `config`, `error`, `net`, `pubsub`, `registry`, `server`, `status`, `tasks`.
 
 mod call;
 mod caller;
@@ -30,10 +32,12 @@ mod timeouts;
 mod value;
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::config::network::Http;
+use crate::registry::client::Client;
+use crate::server::handle::ServerHandle;
 use axum::Router;
 use axum::body::Body;
 use axum::http::Response;
@@ -54,13 +58,10 @@ use self::endpoint::Endpoint;
 use self::guard::Rules;
 use self::problem::Problem;
 use self::timeouts::{TimedWriter, read_body};
-use crate::client::listen::admit;
+use crate::StartError;
 use crate::net::stream::{ReadEnd, open, plain};
 use crate::registry::buffers::{Buffer, Buffers};
-use crate::server::Client;
-use crate::shard::Handle;
-use crate::tasks::{Boxed, block_on, isolate, spawn};
-use crate::{StartError, TICK};
+use crate::tasks::{Boxed, TICK, block_on, isolate, spawn};
 
 /// The timeout of [`serve_router`].
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -68,17 +69,6 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// The answer beyond the most clients.
 const FULL: &[u8] =
     b"HTTP/1.1 503 Too Many Clients\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-
-/// Addresses for HTTP.
-#[derive(Clone, Debug, Default)]
-pub struct Http {
-    /// The address for clients.
-    pub address: Option<SocketAddr>,
-    /// The address for metrics alone, which needs no password.
-    pub metrics: Option<SocketAddr>,
-    /// Origins whose pages may use the server, such as `https://shop.example`.
-    pub origins: Vec<String>,
-}
 
 /// An address that the server listens on.
 pub(crate) struct Entrance {
@@ -102,38 +92,31 @@ fn endpoints() -> Vec<Endpoint> {
     all
 }
 
-impl Http {
-    /// True if only programs on this machine can read and change the content over HTTP.
-    pub(crate) fn is_local(&self) -> bool {
-        self.address.is_none_or(|address| address.ip().is_loopback())
+/// Listens on the addresses. Also returns a line about each for the operator. `has_tls` is true if
+/// there is a certificate.
+pub(crate) async fn listen(http: &Http, has_tls: bool) -> Result<(Vec<Entrance>, Vec<String>), StartError> {
+    let (mut entrances, mut lines) = (Vec::new(), Vec::new());
+    let scheme = if has_tls { "https" } else { "http" };
+    for (address, is_for_metrics) in [(http.address, false), (http.metrics, true)] {
+        let Some(address) = address else { continue };
+        let failed = |error| StartError::Listen { address, error };
+        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        let address = listener.local_addr().map_err(failed)?;
+        let (endpoints, origins, path) = if is_for_metrics {
+            (Vec::from(status::endpoints()), Vec::new(), "metrics")
+        } else {
+            (endpoints(), http.origins.clone(), "openapi.json")
+        };
+        lines.push(format!("http   {scheme}://{address}/{path}"));
+        let rules = Rules { origins, is_for_metrics, is_local: address.ip().is_loopback() };
+        entrances.push(Entrance { listener, router: endpoint::router(&endpoints), rules });
     }
-
-    /// Listens on the addresses. Also returns a line about each for the operator. `has_tls` is true if
-    /// there is a certificate.
-    pub(crate) async fn listen(&self, has_tls: bool) -> Result<(Vec<Entrance>, Vec<String>), StartError> {
-        let (mut entrances, mut lines) = (Vec::new(), Vec::new());
-        let scheme = if has_tls { "https" } else { "http" };
-        for (address, is_for_metrics) in [(self.address, false), (self.metrics, true)] {
-            let Some(address) = address else { continue };
-            let failed = |error| StartError::Listen { address, error };
-            let listener = TcpListener::bind(address).await.map_err(failed)?;
-            let address = listener.local_addr().map_err(failed)?;
-            let (endpoints, origins, path) = if is_for_metrics {
-                (Vec::from(status::endpoints()), Vec::new(), "metrics")
-            } else {
-                (endpoints(), self.origins.clone(), "openapi.json")
-            };
-            lines.push(format!("http   {scheme}://{address}/{path}"));
-            let rules = Rules { origins, is_for_metrics, is_local: address.ip().is_loopback() };
-            entrances.push(Entrance { listener, router: endpoint::router(&endpoints), rules });
-        }
-        Ok((entrances, lines))
-    }
+    Ok((entrances, lines))
 }
 
 impl Entrance {
     /// Accepts connections for ever.
-    pub(crate) async fn accept_all(self, server: Rc<Handle>) {
+    pub(crate) async fn accept_all(self, server: ServerHandle) {
         let rules = Rc::new(self.rules);
         loop {
             let Ok((socket, address)) = self.listener.accept().await else {
@@ -141,7 +124,8 @@ impl Entrance {
                 tokio::time::sleep(TICK).await;
                 continue;
             };
-            if let Ok(client) = admit(&server, &socket, address) {
+            let client = server.borrow_mut().admit(&socket, address);
+            if let Ok(client) = client {
                 let (server, router, rules) = (Rc::clone(&server), self.router.clone(), Rc::clone(&rules));
                 spawn(serve(server, socket, client, router, rules));
             } else {
@@ -153,19 +137,20 @@ impl Entrance {
 }
 
 /// Serves one connection until it ends.
-async fn serve(server: Rc<Handle>, socket: TcpStream, client: Rc<Client>, router: Router, rules: Rc<Rules>) {
-    let (acceptor, is_encrypted, limit) = {
-        let server = server.borrow();
-        (
-            server.keys.acceptor.clone(),
-            server.config.has_only_tls(),
-            Duration::from_secs(server.http_timeout.into()),
-        )
-    };
+async fn serve(
+    server: ServerHandle,
+    socket: TcpStream,
+    client: Rc<Client>,
+    router: Router,
+    rules: Rc<Rules>,
+) {
+    let acceptor = server.borrow().certificates.acceptor();
+    let is_encrypted = server.borrow().global.config.has_only_tls();
+    let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
     // Without it, responses are only slower.
     let _ = socket.set_nodelay(true);
     let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await else {
-        return server.borrow_mut().remove_client(&client);
+        return server.borrow_mut().global.clients.remove(&client);
     };
     let (sender, jobs) = mpsc::channel(1);
     let desk = Desk(sender);
@@ -186,7 +171,7 @@ async fn serve(server: Rc<Handle>, socket: TcpStream, client: Rc<Client>, router
     if has_panicked {
         caller.server.borrow_mut().report_panic(&client);
     }
-    caller.leave();
+    caller.session.close(&mut caller.server.borrow_mut());
 }
 
 /// Serves a router on this thread, without TLS or a login, until the process ends. The listener must be non-blocking.

@@ -12,7 +12,7 @@ use super::call::Call;
 use super::endpoint::{Answer, Endpoint, Json, Nothing};
 use super::openapi::describe;
 use super::problem::Problem;
-use crate::status::prometheus;
+use crate::status::{home_problems, prometheus, shared_log_problem, unreadiness};
 
 /// The state of the server.
 #[derive(Serialize, JsonSchema)]
@@ -54,15 +54,16 @@ async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    let refusal =
-        call.desk.ask(|server| server.staleness().or(server.refusal(!server.site.only_reads(), false)));
+    let refusal = call.desk.ask(|server| unreadiness(server));
     match refusal.await {
         Some(error) => Err(Problem::of_reply(&error)),
         None => Ok(Json(State {
             status: "ready",
             warnings: call
                 .desk
-                .ask(|server| server.home_problems().into_iter().chain(server.shared_log_problem()).collect())
+                .ask(|server| {
+                    home_problems(&server.shards).into_iter().chain(shared_log_problem(server)).collect()
+                })
                 .await,
         })),
     }

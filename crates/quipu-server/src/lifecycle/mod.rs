@@ -1,5 +1,12 @@
-//! TODO
+//! The life cycle of the server and its shards.
+//!
+//! - `start.rs`: opening the shards. `background.rs`: their tasks. `stop.rs`: a clean stop.
+//! - `range_moves.rs`: taking and giving up ranges while the server runs.
+//!
+//! Imports: `clock`, `cluster`, `config`, `error`, `logging`, `net`, `registry`, `replication`, `server`, `shard`, `small_map`,
+//! `storage`, `tasks`.
 
+pub(crate) mod background;
 pub(crate) mod range_moves;
 pub(crate) mod start;
 pub(crate) mod stop;

@@ -4,18 +4,23 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Wal;
-use quipu_store::lean;
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
+use super::background::spawn_movable;
+use super::start::OpenedShard;
 use crate::StartError;
-use crate::clock::instant;
+use crate::cluster::Ranges;
+use crate::config::Config;
+use crate::config::network::SharedLog;
 use crate::lifecycle::{start, stop};
 use crate::logging::Level;
-use crate::replication::handshake::wait_for_script;
-use crate::replication::shared_log;
-use crate::replication::shared_log::SharedLog;
+use crate::replication::{discovery, shared_log};
 use crate::server::Server;
-use crate::shard::Handle;
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
+use crate::shard::Shard;
+use crate::shard::global::Global;
+use crate::small_map::SmallMap;
 use crate::tasks::spawn;
 
 /// Interval at which the server looks for work, and whether something has ended.
@@ -30,189 +35,152 @@ enum RangeMove {
     Give(u16),
 }
 
-impl Server {
-    /// Sets the ranges that this server should hold. Fails if one that it holds would be without a server.
-    pub(crate) fn wish_to_hold(&mut self, wanted: Vec<u16>) -> Result<(), &'static str> {
-        let held = self.held();
-        let Some(ranges) = &mut self.ranges else { return Err("the server was started without --ranges") };
-        let lost = |range: &u16| !wanted.contains(range) && ranges.other_holder(*range).is_none();
-        if wanted.iter().any(|range| *range >= ranges.count) {
-            return Err("there is no such range");
-        }
-        if self.config.log.is_none() && wanted != held {
-            return Err("the ranges can only move between servers with --shared-log");
-        }
-        if held.iter().any(lost) {
-            return Err("no other server holds one of these ranges: let another one take it first");
-        }
-        ranges.wanted = lean::collect(wanted);
-        Ok(())
-    }
-
-    /// Removes sites from the members of a range that have given it up, so that nothing is kept for them.
-    fn forget_gone(&mut self) {
-        for range in self.held() {
-            self.enter(range);
-            if !self.is_current {
-                continue;
-            }
-            let me = self.site.name();
-            let members = self.site.members().into_iter().filter(|(name, _)| name != me.as_str());
-            let gone = |address: &str| {
-                self.ranges.as_ref().is_some_and(|ranges| ranges.has_left(SharedLog::direct(address), range))
-            };
-            let gone: Vec<String> =
-                members.filter(|(_, address)| gone(address)).map(|(name, _)| name).collect();
-            for name in gone {
-                // It fails while the site is still linked, and is tried again.
-                if self.site.forget(&name) == Ok(true) {
-                    self.changed.notify_one();
-                }
-            }
-        }
-    }
-
-    /// Saves the ranges with which the next start begins.
-    fn save_held(&self, held: &[u16]) -> Result<(), StartError> {
-        let (data, Some(holding)) = (&self.config.data, &self.config.ranges) else { return Ok(()) };
-        holding.save(data, held).map_err(|error| StartError::Data { path: data.clone(), error })
-    }
-
-    fn wants(&self, range: u16) -> bool {
-        self.ranges.as_ref().is_some_and(|ranges| ranges.wanted.contains(&range))
-    }
-
-    /// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
-    fn next_step(&self) -> Option<RangeMove> {
-        let ranges = self.ranges.as_ref()?;
-        let take = ranges.wanted.iter().copied().find(|range| !self.holds(*range)).map(RangeMove::Take);
-        let is_over = |range: &u16| !ranges.wanted.contains(range) && ranges.other_holder(*range).is_some();
-        take.or_else(|| {
-            self.held().into_iter().find(is_over).filter(|_| self.is_divided()).map(RangeMove::Give)
-        })
-    }
-}
-
-/// Takes and gives up ranges as the operator wishes.
-pub(crate) async fn follow_wishes(server: Rc<Handle>) {
-    if server.borrow().ranges.is_none() {
-        return;
-    }
+/// Takes and gives up ranges as the setting `hold` says. `tasks` are those of each shard.
+pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {
         sleep(LOOK).await;
         wait_for_script(&server).await;
-        server.borrow_mut().forget_gone();
-        let step = server.borrow().next_step();
-        match step {
-            Some(RangeMove::Take(range)) => {
-                if let Err(error) = take(&server, range).await {
-                    let mut server = server.borrow_mut();
-                    server.logger.log(Level::Warning, format!("cannot take range {range}: {error}"));
-                    if let Some(ranges) = &mut server.ranges {
-                        ranges.wanted.remove(&range);
-                    }
+        forget_gone(&mut server.borrow_mut());
+        let next = next_move(&server.borrow());
+        match next {
+            Some(RangeMove::Take(range)) => match open(&server, range) {
+                Ok(opened) => {
+                    tasks.insert(range, spawn_movable(&server, opened));
+                    catch_up(&ShardHandle::new(&server, range)).await;
                 }
+                Err(error) => {
+                    server
+                        .borrow()
+                        .global
+                        .logger
+                        .log(Level::Warning, format!("cannot take range {range}: {error}"));
+                    change_ranges(&server, |ranges| ranges.cancel(range));
+                }
+            },
+            Some(RangeMove::Give(range)) => {
+                change_ranges(&server, |ranges| ranges.give_up(range));
+                // Only this task removes shards, so the shard is there until it does.
+                _ = give(&ShardHandle::new(&server, range), &mut tasks).await;
+                change_ranges(&server, |ranges| ranges.end_move(range));
             }
-            Some(RangeMove::Give(range)) => give(&server, range).await,
             None => {}
         }
     }
 }
 
+fn change_ranges(server: &ServerHandle, change: impl FnOnce(&mut Ranges)) {
+    server.borrow_mut().ranges.as_mut().map(change);
+}
+
 /// Keeps the users and functions of all shards the same, also during a move.
-async fn merge_all(server: Rc<Handle>) {
+async fn merge_all(server: ServerHandle) {
     loop {
         server.borrow_mut().merge_shared();
         sleep(LOOK).await;
     }
 }
 
-/// Begins to hold a range. Clients come once its content is there.
-async fn take(server: &Rc<Handle>, range: u16) -> Result<(), StartError> {
-    let opened = {
-        let mut server = server.borrow_mut();
-        let mut opened = start::open(&server.config, server.port, range, server.logger.of_range(range))?;
-        let (policy, samples) = server.site.store.policy();
-        opened.shard.site.store.set_policy(policy, samples);
-        server.save_held(&[server.held(), vec![range]].concat())?;
-        server.add(opened.shard);
-        // The new shard needs the rules for scripts.
-        server.read_users();
-        opened.addresses
-    };
-    start::begin(server, range, opened);
-    let shard = server.of(range);
-    while !shard.borrow().is_current {
-        if !server.borrow().wants(range) {
-            return Ok(());
+/// Removes sites from the members of a range that have given it up, so that nothing is kept for them.
+fn forget_gone(server: &mut Server) {
+    let Some(ranges) = &server.ranges else { return };
+    for shard in server.shards.iter_mut().filter(|shard| shard.is_current()) {
+        for (name, address) in shard.site.members() {
+            let is_gone = name != shard.site.name().as_str()
+                && ranges.has_left(SharedLog::direct(&address), shard.range());
+            // It fails while the site is still linked, and is tried again.
+            if is_gone && shard.site.forget(&name) == Ok(true) {
+                shard.request_commit();
+            }
+        }
+    }
+}
+
+/// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
+fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
+    let ranges = ranges.as_ref()?;
+    let take = ranges.wanted().iter().copied().find(|range| !shards.holds(*range)).map(RangeMove::Take);
+    let is_over = |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
+    take.or_else(|| {
+        shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several()).map(RangeMove::Give)
+    })
+}
+
+/// Saves the ranges with which the next start begins.
+fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
+    let Some(holding) = &config.ranges else { return Ok(()) };
+    holding.save(&config.data, held).map_err(|error| StartError::Data { path: config.data.clone(), error })
+}
+
+/// Adds the shard of a range.
+fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
+    let server = &mut *server.borrow_mut();
+    let Global { config, logger, .. } = &server.global;
+    let (mut shard, opened) = start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
+    let (policy, samples) = server.shards.first().site.store.eviction.policy();
+    shard.site.store.set_policy(policy, samples);
+    save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
+    server.shards.add(shard);
+    // The new shard needs the rules for scripts.
+    server.read_users();
+    Ok(opened)
+}
+
+/// Waits until a new shard has its data, or is no longer wanted. Clients come after that.
+async fn catch_up(shard: &ShardHandle) {
+    let server = shard.server();
+    while shard.get().is_ok_and(|shard| !shard.is_current()) {
+        if !server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.wanted().contains(&shard.range())) {
+            return;
         }
         sleep(LOOK).await;
     }
     wait_for_script(server).await;
-    server.borrow_mut().share_with(range);
-    shard.borrow().logger.log(Level::Notice, "this server has it now");
-    Ok(())
+    server.borrow_mut().share_with(shard.range());
+    if let Ok(shard) = shard.get() {
+        shard.logger.log(Level::Notice, "this server has it now");
+    }
 }
 
 /// Gives up a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
-async fn give(server: &Rc<Handle>, range: u16) {
-    let shard = server.of(range);
-    if let Some(ranges) = &mut server.borrow_mut().ranges {
-        ranges.give_up(range);
+async fn give(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+    discovery::announce_now(shard.server()).await;
+    let is_drained = stop::drain(shard, true).await?;
+    wait_for_script(shard.server()).await;
+    if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_on(shard).await?) {
+        return Ok(());
     }
-    shared_log::tell_holders(server).await;
-    let is_drained = stop::drain(&shard, true).await;
-    wait_for_script(&shard).await;
-    if is_drained
-        && stop::give_stocks_away(&shard).await
-        && stop::hand_on(&shard).await
-        && is_taken_over(&shard).await
-    {
-        close(server, &shard, range).await;
+    // The shared log is not enough, because it can lose its end.
+    let end = shard.get()?.wal.end();
+    let mut is_taken_over = |shard: &Shard, _: &Global| {
+        shard.site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end)
+    };
+    if shard.poll_until(TIMEOUT, &mut is_taken_over).await {
+        close(shard, tasks).await?;
     }
-    if let Some(ranges) = &mut server.borrow_mut().ranges {
-        ranges.end_move(range);
-    }
-}
-
-/// Waits until another site has all changes of a shard. The log that all share is not enough, because it can lose its end.
-async fn is_taken_over(shard: &Handle) -> bool {
-    let (begin, end) = (instant(), shard.borrow().wal.end());
-    while begin.elapsed() < TIMEOUT {
-        if shard.borrow().site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end) {
-            return true;
-        }
-        sleep(LOOK).await;
-    }
-    false
+    Ok(())
 }
 
 /// Ends a shard whose changes all are at another site.
-async fn close(server: &Rc<Handle>, shard: &Handle, range: u16) {
-    shared_log::leave(shard).await;
-    let (disk, directory) = {
-        let shard = shard.borrow();
-        shard.logger.log(Level::Notice, "this server has released it");
-        (shard.wal.disk().clone(), shard.directory.clone())
-    };
+async fn close(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+    shared_log::leave(shard).await?;
+    shard.get()?.logger.log(Level::Notice, "this server has released it");
+    let disk = shard.get()?.wal.disk().clone();
+    let directory = shard.get()?.directory().to_owned();
     disk.finish().await;
-    let tasks = server.borrow_mut().ranges.as_mut().and_then(|ranges| ranges.tasks.remove(&range));
-    if let Some(tasks) = tasks {
-        // After that, nothing uses the shard.
+    let range = shard.range();
+    if let Some(tasks) = tasks.remove(&range) {
         tasks.abort();
         let _ = tasks.await;
     }
-    let mut server = server.borrow_mut();
-    server.remove(range);
-    server.tell_all_stale();
-    if let Err(error) = server.save_held(&server.held()) {
-        return server
-            .logger
-            .log(Level::Warning, format!("the next start holds range {range} again: {error}"));
+    let mut server = shard.server().borrow_mut();
+    server.remove_shard(range);
+    let Global { config, logger, .. } = &server.global;
+    if let Err(error) = save_held(config, &server.shards.ranges()) {
+        logger.log(Level::Warning, format!("the next start holds range {range} again: {error}"));
+    } else if let Err(error) = std::fs::remove_dir_all(&directory) {
+        // If the range returns, it comes from the others.
+        logger.log(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
     }
-    // If the range returns, it comes from the others.
-    if let Err(error) = std::fs::remove_dir_all(&directory) {
-        server.logger.log(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
-    }
+    Ok(())
 }

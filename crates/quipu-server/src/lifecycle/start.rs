@@ -1,48 +1,83 @@
-//! The start of a shard: its content is read from the data directory, and its tasks begin.
+//! The start of a shard: its data is read from its directory.
 
 use std::num::NonZeroU64;
-use std::rc::Rc;
 
 use quipu_crdt::{NodeName, VersionVector};
 use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::task::LocalSet;
 
-use crate::client::commands::set_all;
+use super::stop;
 use crate::config::{Config, Former};
 use crate::logging::Logger;
-use crate::server::Server;
-use crate::shard::{Handle, Shard};
+use crate::server::handle::{ServerHandle, ShardHandle};
+use crate::server::shards::Shards;
+use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
-use crate::tasks::spawn;
-use crate::{CHUNK, SNAPSHOT_AFTER, SNAPSHOT_EVERY, StartError, clock, spawn_duties};
+use crate::{StartError, clock};
 
-/// A shard that was read from its directory.
-pub(crate) struct Opened {
-    pub(crate) shard: Shard,
-    /// The addresses of sites to connect to.
-    pub(crate) addresses: UnboundedReceiver<String>,
+/// Minimum growth of the log, in bytes, after which a snapshot of the content is made.
+const SNAPSHOT_AFTER: u64 = 64 << 20;
+
+/// Minimum time between the beginnings of two snapshots, in milliseconds.
+const SNAPSHOT_EVERY: u64 = 10_000;
+
+/// Size of the chunks in which a snapshot is made; clients are served between them.
+const CHUNK: usize = 256 << 10;
+
+/// The result of opening a shard, beside the shard itself.
+pub(crate) struct OpenedShard {
+    pub(crate) range: u16,
+    pub(crate) effects: NetworkEffects,
     /// True if the directory was that of a site which has left the cluster for this one.
-    pub(crate) is_renamed: bool,
+    is_renamed: bool,
     pub(crate) has_open_metrics: bool,
-    /// Messages for the operator.
-    pub(crate) notes: Vec<String>,
 }
 
-/// Returns the ranges with which the server begins. 0 stands for all keys if these are not spread.
-pub(crate) fn held(config: &Config) -> Vec<u16> {
-    let Some(holding) = &config.ranges else { return vec![0] };
-    holding.forget_earlier(&config.data);
-    holding.held(&config.data, holding.place)
+/// Reads all shards with which the server begins, and adds messages for the operator to `notes`. Returns `None` if there are none.
+pub(crate) fn open_all(
+    config: &Config,
+    port: u16,
+    logger: &Logger,
+    notes: &mut Vec<String>,
+) -> Result<Option<(Shards, Vec<OpenedShard>)>, StartError> {
+    // 0 stands for all keys if these are not sharded.
+    let held = config.ranges.as_ref().map_or(vec![0], |holding| {
+        holding.forget_earlier(&config.data);
+        holding.held(&config.data, holding.place)
+    });
+    let Some((first, rest)) = held.split_first() else { return Ok(None) };
+    let (shard, opened) = open(config, port, *first, logger, notes)?;
+    let mut shards = Shards::new(shard);
+    let mut all = vec![opened];
+    for range in rest {
+        let (shard, opened) = open(config, port, *range, logger, notes)?;
+        shards.add(shard);
+        all.push(opened);
+    }
+    Ok(Some((shards, all)))
 }
 
 /// Reads a range, or all keys, from its directory.
-pub(crate) fn open(config: &Config, port: u16, range: u16, logger: Logger) -> Result<Opened, StartError> {
+pub(crate) fn open(
+    config: &Config,
+    port: u16,
+    range: u16,
+    logger: &Logger,
+    notes: &mut Vec<String>,
+) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
-    let Recovered { directory: mut content, log, site, former, lock, has_open_metrics, is_behind, mut notes } =
-        recover(config, &directory, fastrand::u64(..))?;
+    let Recovered {
+        directory: mut content,
+        log,
+        site,
+        former,
+        lock,
+        has_open_metrics,
+        is_behind,
+        notes: found,
+    } = recover(config, &directory, fastrand::u64(..))?;
+    notes.extend(found);
     let refused = |reason| StartError::Data { path: directory.clone(), error: std::io::Error::other(reason) };
     notes.extend(content.store.check_starts().map_err(refused)?);
     content.store.set_time(clock::wall());
@@ -80,28 +115,24 @@ pub(crate) fn open(config: &Config, port: u16, range: u16, logger: Logger) -> Re
         machine.note_behind();
     }
     machine.set_time(clock::now());
-    let (dials, addresses) = unbounded_channel();
-    let shard = Shard::new(range, directory, lock, machine, log, logger, dials);
-    Ok(Opened { shard, addresses, is_renamed: renamed.is_some(), has_open_metrics, notes })
+    let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
+    let (shard, effects) = Shard::new(range, directory, lock, machine, log, logger);
+    Ok((shard, OpenedShard { range, effects, is_renamed: renamed.is_some(), has_open_metrics }))
 }
 
-/// Completes the entered shard before the first client comes.
-pub(crate) async fn prepare(
-    server: &mut Server,
-    settings: &[(String, String)],
-    is_renamed: bool,
-) -> Result<(), StartError> {
-    set_all(server, settings)?;
-    if is_renamed {
-        server.commit();
-        if !server.wal.disk().finish().await {
-            return Err(server.unsaved());
+/// Completes a shard before the first client comes.
+pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(), StartError> {
+    let shard = ShardHandle::new(server, opened.range);
+    if opened.is_renamed {
+        stop::sync_wal(&shard).await?;
+        if let Ok(shard) = shard.get() {
+            save_name(shard.directory(), shard.site.name().as_str())?;
         }
-        save_name(&server.directory, server.site.name().as_str())?;
     }
-    // Some changes of the log are only applied now. Clients must find them.
-    server.tick();
-    server.load_new_users().map_err(StartError::Users)
+    // Some changes of the WAL are only applied now. Clients must find them.
+    let mut server = server.borrow_mut();
+    server.tick(opened.range);
+    server.load_new_users(opened.range).map_err(StartError::Users)
 }
 
 /// Returns the settings of the site's machine.
@@ -119,22 +150,5 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,
         format: quipu_store::FORMAT,
-    }
-}
-
-/// Begins the tasks of a shard. Those of a range can end before the server.
-pub(crate) fn begin(server: &Rc<Handle>, range: u16, addresses: UnboundedReceiver<String>) {
-    let shard = server.of(range);
-    if server.borrow().ranges.is_none() {
-        return spawn_duties(&shard, addresses);
-    }
-    let tasks = LocalSet::new();
-    {
-        let _tasks = tasks.enter();
-        spawn_duties(&shard, addresses);
-    }
-    let tasks = spawn(tasks);
-    if let Some(ranges) = &mut server.borrow_mut().ranges {
-        ranges.tasks.insert(range, tasks);
     }
 }

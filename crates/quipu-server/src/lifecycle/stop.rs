@@ -3,30 +3,25 @@
 //! A clean stop pauses writes, drains the open requests, passes its homes and changes on, and sends the remaining replies.
 
 use std::fs;
-use std::future::pending;
 use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quipu_site::Wal;
 use quipu_site::data_dir::{File as _, Files as _};
-use quipu_store::Output;
-use tokio::io::AsyncReadExt;
-use tokio::time::{sleep, timeout};
+use quipu_site::{Site, Wal};
+use tokio::time::sleep;
 
-use crate::client::commands::Known;
-use crate::client::session::Session;
 use crate::cluster::Ranges;
-use crate::link::close_all;
 use crate::logging::Level;
-use crate::net::stream::ReadEnd;
 use crate::registry::buffers::Buffer;
-use crate::registry::outgoing::Outgoing;
-use crate::replication::shared_log;
+use crate::replication::handshake::close_all;
+use crate::replication::{discovery, shared_log};
 use crate::server::Server;
-use crate::shard::Handle;
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
+use crate::shard::Shard;
+use crate::shard::global::Global;
 use crate::storage::files::Directory;
-use crate::tasks::spawn;
+use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 use crate::{StartError, clock};
 
 /// Longest time that a stop waits for the results of its requests.
@@ -40,10 +35,6 @@ const HAND_OVER: Duration = Duration::from_secs(10);
 
 /// Longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Time without input after which a connection is closed. Input that meets a closed socket resets the connection, and the replies
-/// that the operating system has not sent yet are lost.
-const LINGER: Duration = Duration::from_millis(50);
 
 /// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the log that all sites share.
 const LEAVING: Duration = Duration::from_secs(5);
@@ -60,83 +51,68 @@ const CELLS: u32 = 10_000;
 const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
-/// Time between two looks.
-const SHORT: Duration = Duration::from_millis(5);
-
-/// Waits until a condition holds or the time is over. Returns true if it holds.
-async fn until(server: &Handle, limit: Duration, holds: &mut dyn FnMut(&Server) -> bool) -> bool {
-    let begin = clock::instant();
-    while !holds(&server.borrow()) {
-        if begin.elapsed() >= limit {
-            return false;
-        }
-        sleep(SHORT).await;
-    }
-    true
-}
-
 /// Takes back the requests of a shard that gets no new ones, and waits until their clients have what the homes have taken for them.
 /// The other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
-pub(crate) async fn drain(shard: &Handle, redirects: bool) -> bool {
-    shard.borrow_mut().site.recall_requests();
-    shard.borrow().news.send_modify(|times| *times += 1);
+pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
+    shard.get()?.site.recall_requests();
+    shard.get()?.notify_progress();
     let mut linked = clock::instant();
-    let mut is_over = |server: &Server| {
-        if server.site.undrained_requests().any(|is_linked| is_linked) {
+    let mut is_over = |shard: &Shard, _: &Global| {
+        if shard.site.undrained_requests().any(|is_linked| is_linked) {
             linked = clock::instant();
         }
-        server.site.undrained_requests().next().is_none() || linked.elapsed() >= RELINK_TIMEOUT
+        shard.site.undrained_requests().next().is_none() || linked.elapsed() >= RELINK_TIMEOUT
     };
-    until(shard, DRAIN_TIMEOUT, &mut is_over).await;
-    let undrained = shard.borrow().site.undrained_requests().count();
+    shard.poll_until(DRAIN_TIMEOUT, &mut is_over).await;
+    let undrained = shard.get()?.site.undrained_requests().count();
     if redirects {
-        shard.borrow().redirect_blocked();
+        shard.get()?.requests.redirect_blocked();
     }
-    let mut are_served = |server: &Server| {
-        let are_released = server.held.is_empty() || server.wal.disk().has_problem();
-        server.answers.is_empty() && are_released && (!redirects || server.blocked.is_empty())
+    let mut are_served = |shard: &Shard, _: &Global| {
+        let are_released = !shard.has_held_replies() || shard.wal.disk().has_problem();
+        !shard.requests.has_answers() && are_released && (!redirects || shard.requests.blocked_clients() == 0)
     };
-    until(shard, FLUSH_TIMEOUT, &mut are_served).await;
-    undrained == 0
+    shard.poll_until(FLUSH_TIMEOUT, &mut are_served).await;
+    Ok(undrained == 0)
 }
 
-/// Moves the homes of this site to a linked one, commits all changes, and waits until the linked sites have them. They can be results
-/// that clients there wait for, or elements that were put back.
-async fn hand_over(server: &Handle) {
-    let (heir, end) = {
-        let mut server = server.borrow_mut();
-        let heir = server.site.hand_over(clock::now());
-        server.commit();
-        (heir, server.wal.end())
-    };
-    let behind = |server: &Server| {
-        let peers = server.site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
-        let awaited =
-            peers.filter(|(name, _)| Some(*name) == heir || server.site.is_reachable(name.as_str()));
+/// Moves the homes of a shard to a linked site, and waits until the linked sites and the shared log have all its changes. They can be
+/// results that clients there wait for, or elements that were put back. Returns false if the shared log lacks some.
+pub(super) async fn hand_on(shard: &ShardHandle) -> Result<bool, ShardMoved> {
+    let heir = shard.get()?.site.hand_over(clock::now());
+    shard.with(Shard::commit)?;
+    let end = shard.get()?.wal.end();
+    let behind = |site: &Site| {
+        let peers = site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
+        let awaited = peers.filter(|(name, _)| Some(*name) == heir || site.is_reachable(name.as_str()));
         awaited.map(|(name, _)| name.to_string()).collect::<Vec<_>>()
     };
-    let mut is_over = |server: &Server| {
-        behind(server).is_empty() || server.wal.disk().has_problem() || server.site.is_loading()
+    let mut is_over = |shard: &Shard, _: &Global| {
+        behind(&shard.site).is_empty() || shard.wal.disk().has_problem() || shard.site.is_loading()
     };
-    if !until(server, HAND_OVER, &mut is_over).await {
-        let server = server.borrow();
-        let names = behind(&server).join(", ");
-        server
-            .logger
-            .log(Level::Warning, format!("the latest changes of this site have not reached {names}"));
+    if !shard.poll_until(HAND_OVER, &mut is_over).await {
+        let shard = shard.get()?;
+        let names = behind(&shard.site).join(", ");
+        shard.logger.log(Level::Warning, format!("the latest changes of this site have not reached {names}"));
     }
-    server.borrow_mut().commit();
+    shard.with(Shard::commit)?;
+    let lag = |shard: &Shard, global: &Global| {
+        (global.config.log.is_some() && shard.site.known_to_shared_log().is_some())
+            .then(|| shard.shared_log_lag())
+    };
+    shard.poll_until(LEAVING, &mut |shard, global| lag(shard, global).unwrap_or(0) == 0).await;
+    shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
 /// Sends the clients to other servers that hold the same keys, and waits until they send no more commands. Returns false if they stay.
-async fn send_clients_away(server: &Handle) -> bool {
+async fn send_clients_away(server: &ServerHandle) -> bool {
     if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
         return false;
     }
-    shared_log::tell_holders(server).await;
+    discovery::announce_now(server).await;
     let (begin, mut commands) = (clock::instant(), u64::MAX);
     while begin.elapsed() < LEAVING {
-        let now = server.borrow().stats.commands;
+        let now = server.borrow().global.stats.commands;
         if std::mem::replace(&mut commands, now) == now {
             break;
         }
@@ -145,175 +121,154 @@ async fn send_clients_away(server: &Handle) -> bool {
     true
 }
 
-/// Gives the pieces of all stocks to another site, because nobody could sell them after the end of this one. Returns false if none can
+/// Gives the units of all stocks to another site, because nobody could sell them after the end of this one. Returns false if none can
 /// take them yet.
-pub(crate) async fn give_stocks_away(shard: &Handle) -> bool {
+pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
-    while begin < shard.borrow().site.store.cells() {
-        let cells = begin..begin.saturating_add(CELLS).min(shard.borrow().site.store.cells());
+    while begin < shard.get()?.site.store.cells() {
+        let cells = begin..begin.saturating_add(CELLS).min(shard.get()?.site.store.cells());
         begin = cells.end;
-        {
-            let mut server = shard.borrow_mut();
-            let are_given = server.site.give_stocks_away(cells);
-            server.commit();
-            if !are_given {
-                return false;
-            }
+        let are_given = shard.get()?.site.give_stocks_away(cells);
+        shard.with(Shard::commit)?;
+        if !are_given {
+            return Ok(false);
         }
         tokio::task::yield_now().await;
     }
-    true
-}
-
-/// Passes the homes and all changes of a shard on to its other sites. Returns false if the log that all sites share lacks changes.
-pub(crate) async fn hand_on(server: &Handle) -> bool {
-    hand_over(server).await;
-    hand_in(server).await;
-    matches!(server.borrow().shared_log(), Some((true, 0)))
-}
-
-/// Waits until the log that all sites share has all changes of this one, if it can be reached.
-async fn hand_in(server: &Handle) {
-    let mut is_over = |server: &Server| !matches!(server.shared_log(), Some((true, missing)) if missing > 0);
-    until(server, LEAVING, &mut is_over).await;
+    Ok(true)
 }
 
 /// Drains a shard of a server that stops, and passes its stocks, homes and changes on.
-async fn wind_down(shard: Rc<Handle>, has_replacement: bool) {
-    if !drain(&shard, has_replacement).await {
-        let server = shard.borrow();
-        let count = server.site.undrained_requests().count();
+async fn wind_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
+    if !drain(&shard, has_replacement).await? {
+        let shard = shard.get()?;
+        let count = shard.site.undrained_requests().count();
         let problem = format!(
             "the home has not answered {count} requests: the next start puts back the elements of pops, but other replies are lost"
         );
-        server.logger.log(Level::Warning, problem);
+        shard.logger.log(Level::Warning, problem);
     }
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
-    while has_replacement && !give_stocks_away(&shard).await {
+    while has_replacement && !give_stocks_away(&shard).await? {
         if begin.elapsed() >= LEAVING {
-            shard.borrow().logger.log(Level::Warning, STOCKS_STAY);
+            shard.get()?.logger.log(Level::Warning, STOCKS_STAY);
             break;
         }
         sleep(QUIET).await;
     }
-    shard.borrow_mut().site.close_to_requests();
-    hand_on(&shard).await;
+    shard.get()?.site.close_to_requests();
+    hand_on(&shard).await
 }
 
 /// Ends all connections of clients once they have their replies.
-async fn close_clients(server: &Handle) {
-    server.borrow_mut().pause_until_stop(true);
+async fn close_clients(server: &ServerHandle) {
+    server.borrow_mut().global.pause.until_stop(true);
     // Responses over HTTP pass through several tasks.
-    sleep(SHORT).await;
-    let last = server.borrow().last_client;
-    let mut is_over = |server: &Server| {
-        let clients = server.clients.range(..=last).map(|(_, client)| client);
+    sleep(POLL_INTERVAL).await;
+    let last = server.borrow().global.clients.last_id();
+    let mut remaining = 0;
+    let mut is_over = || {
+        let server = server.borrow();
+        let clients = server.global.clients.iter().filter(|client| client.id <= last);
         for client in clients.clone().filter(|client| client.buffers.get(Buffer::Output) == 0) {
             client.killed.notify_one();
         }
-        clients.count() == 0 || server.wal.disk().has_problem()
+        remaining = clients.count();
+        remaining == 0 || server.shards.first().wal.disk().has_problem()
     };
-    if !until(server, FLUSH_TIMEOUT, &mut is_over).await {
-        let server = server.borrow();
-        let count = server.clients.range(..=last).count();
-        server.logger.log(Level::Warning, format!("{count} clients have not read their last replies"));
+    if !poll_until(FLUSH_TIMEOUT, &mut is_over).await {
+        server
+            .borrow()
+            .global
+            .logger
+            .log(Level::Warning, format!("{remaining} clients have not read their last replies"));
     }
 }
 
-/// Sends the remaining replies and messages of a connection that a stop closes. Further input is discarded.
-pub(crate) async fn flush(session: &mut Session, reader: &mut ReadEnd, outgoing: &Outgoing) {
-    let replies = async {
-        outgoing.finish().await?;
-        session.deliver_waiting();
-        if !session.out.is_full() {
-            outgoing.take(&mut session.out.bytes);
-        }
-        outgoing.finish().await
+/// Reads the requests that the previous stop could not drain.
+fn load_orphans(shard: &mut Shard) {
+    let problem = match fs::read(shard.directory().join(ORPHANS)) {
+        Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.wal) => return,
+        Ok(_) => "it is damaged".to_owned(),
+        Err(error) if error.kind() == ErrorKind::NotFound => return,
+        Err(error) => error.to_string(),
     };
-    let mut input = vec![0; 4 << 10];
-    // The client may have to write a whole pipeline before it reads.
-    let discard = async {
-        while reader.read(&mut input).await.is_ok_and(|length| length > 0) {}
-        pending().await
-    };
-    let sent = tokio::select! { sent = replies => sent, never = discard => never };
-    while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..))) {}
+    shard.logger.log(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
 }
 
-impl Server {
-    /// Reads the requests that the previous stop could not drain.
-    fn load_orphans(&mut self) {
-        let shard = &mut *self.shard;
-        let problem = match fs::read(shard.directory.join(ORPHANS)) {
-            Ok(bytes) if shard.site.adopt_orphans(&bytes, &shard.wal) => return,
-            Ok(_) => "it is damaged".to_owned(),
-            Err(error) if error.kind() == ErrorKind::NotFound => return,
-            Err(error) => error.to_string(),
-        };
-        shard.logger.log(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
+/// Saves the requests that have no result, or removes the file if there are none.
+fn save_orphans(shard: &Shard) {
+    let directory = Directory(shard.directory().to_owned());
+    let saved = shard.site.save_orphans().map_or_else(
+        || directory.remove(ORPHANS),
+        |bytes| {
+            let file = directory.create(ORPHANS)?;
+            file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
+        },
+    );
+    if let Err(error) = saved {
+        shard.logger.log(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
     }
+}
 
-    /// Saves the requests that have no result, or removes the file if there are none.
-    fn save_orphans(&self) {
-        let directory = Directory(self.directory.clone());
-        let saved = self.site.save_orphans().map_or_else(
-            || directory.remove(ORPHANS),
-            |bytes| {
-                let file = directory.create(ORPHANS)?;
-                file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
-            },
-        );
-        if let Err(error) = saved {
-            self.logger.log(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
-        }
-    }
+/// Ends the links of a shard, and saves the requests that have no result.
+async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
+    shard.with(Shard::commit)?;
+    close_all(shard).await?;
+    shared_log::leave(shard).await?;
+    // Late results can have put elements back.
+    shard.with(Shard::commit)?;
+    shard.with(|shard, _| save_orphans(shard))
+}
+
+/// Commits a shard's changes, and waits until the disk has them. A shard that has moved away has none.
+pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
+    let Ok(disk) = shard.with(|shard, global| {
+        shard.commit(global);
+        shard.wal.disk().clone()
+    }) else {
+        return Ok(());
+    };
+    if disk.finish().await { Ok(()) } else { shard.get().map_or(Ok(()), |shard| Err(shard.unsaved())) }
 }
 
 /// Waits for a signal or `SHUTDOWN`, and then takes leave of the other sites.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.
-pub(crate) async fn wait(server: &Rc<Handle>, signal: impl Future<Output = ()>) -> Result<(), StartError> {
-    let (stop, shards) = (Rc::clone(&server.borrow().stop), server.borrow().held());
-    for range in shards {
-        server.of(range).borrow_mut().load_orphans();
-    }
+pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>) -> Result<(), StartError> {
+    server.borrow_mut().shards.iter_mut().for_each(load_orphans);
+    let stop = Rc::clone(&server.borrow().stop);
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
     let has_replacement = send_clients_away(server).await;
     // What is acknowledged from now on could not reach the other sites any more.
-    server.borrow_mut().pause_until_stop(false);
+    server.borrow_mut().global.pause.until_stop(false);
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
-    let read = Known::find(&[b"get"]);
-    until(server, LEAVING, &mut |server| !matches!(read.and_then(|read| server.hold(read)), Some(Ok(_))))
-        .await;
-    let shards = server.borrow().held();
-    if !server.borrow().has_script() {
+    let mut is_over = || {
+        let Server { global, tunables, .. } = &*server.borrow();
+        !global.has_script() || global.script.busy(tunables.script_timeout).is_some()
+    };
+    poll_until(LEAVING, &mut is_over).await;
+    let shards: Vec<_> =
+        server.borrow().shards.ranges().into_iter().map(|range| ShardHandle::new(server, range)).collect();
+    if !server.borrow().global.has_script() {
         let tasks: Vec<_> =
-            shards.iter().map(|range| spawn(wind_down(server.of(*range), has_replacement))).collect();
+            shards.iter().map(|shard| spawn(wind_down(shard.clone(), has_replacement))).collect();
         for task in tasks {
             if let Err(error) = task.await {
-                server.borrow().logger.log(Level::Warning, format!("the stop is incomplete: {error}"));
+                server.borrow().global.logger.log(Level::Warning, format!("the stop is incomplete: {error}"));
             }
         }
         close_clients(server).await;
     }
-    for range in &shards {
-        let shard = server.of(*range);
-        shard.borrow_mut().commit();
-        close_all(&shard).await;
-        shared_log::leave(&shard).await;
-        // Late results can have put elements back.
-        shard.borrow_mut().commit();
-        shard.borrow().save_orphans();
+    for shard in &shards {
+        // A shard that has just moved away has no links.
+        _ = disconnect(shard).await;
     }
     let mut result = Ok(());
-    for range in shards {
-        let shard = server.of(range);
-        let disk = shard.borrow().wal.disk().clone();
-        if !disk.finish().await {
-            result = Err(shard.borrow().unsaved());
-        }
+    for shard in &shards {
+        result = sync_wal(shard).await.and(result);
     }
     result
 }

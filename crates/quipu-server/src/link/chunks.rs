@@ -5,6 +5,7 @@ use std::io;
 use quipu_site::{Class, Message};
 use serde_bytes::Bytes;
 
+use crate::net::framing::damaged;
 use crate::net::signal::Signal;
 
 /// The maximum size of a message in chunks, in bytes. It exceeds every record of a data directory.
@@ -30,13 +31,12 @@ impl Chunks {
         length: u64,
         bytes: &[u8],
     ) -> io::Result<Option<Vec<u8>>> {
-        let partial =
-            self.partial.get_mut(usize::from(class)).ok_or_else(crate::replication::handshake::damaged)?;
+        let partial = self.partial.get_mut(usize::from(class)).ok_or_else(damaged)?;
         if partial.is_empty() && offset > 0 {
             *partial = std::mem::take(&mut self.interrupted);
         }
         if offset != partial.len() as u64 || offset + bytes.len() as u64 > length || length > MAX_MESSAGE {
-            return Err(crate::replication::handshake::damaged());
+            return Err(damaged());
         }
         let rest = usize::try_from(length - offset).map_err(io::Error::other)?;
         partial.try_reserve_exact(rest).map_err(io::Error::other)?;

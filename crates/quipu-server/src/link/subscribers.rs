@@ -5,11 +5,10 @@
 use std::collections::BTreeMap;
 
 use quipu_site::Message;
-use quipu_store::lean;
+use quipu_store::ordered;
 use serde_bytes::Bytes;
 
 use crate::pubsub::channels::Channels;
-use crate::server::Server;
 
 /// The first format whose releases know [`Message::Subscribers`].
 const TOLD: u8 = 5;
@@ -33,7 +32,7 @@ pub(crate) struct Subscribers {
 impl Subscribers {
     /// Returns the state of a new link to a site that reads formats up to `newest`.
     pub(crate) fn new(channels: &Channels, newest: u8) -> Self {
-        let untold = (newest >= TOLD).then(|| lean::collect(channels.all().map(|name| (name, true))));
+        let untold = (newest >= TOLD).then(|| ordered::collect(channels.all().map(|name| (name, true))));
         Self { theirs: BTreeMap::new(), untold }
     }
 
@@ -81,7 +80,18 @@ impl Subscribers {
         }
     }
 
-    fn subscribers_of(&self, channel: &[u8]) -> u64 {
+    /// Notes that the number of subscribers here has grown or shrunk by one, to `number`.
+    pub(crate) fn note(&mut self, is_pattern: bool, name: &[u8], number: usize, has_grown: bool) {
+        let Some(untold) = &mut self.untold else { return };
+        // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
+        let name = (is_pattern, name.to_vec());
+        let is_unknown = untold.remove(&name).unwrap_or(has_grown && number == 1);
+        if number > 0 || !is_unknown {
+            untold.insert(name, is_unknown);
+        }
+    }
+
+    pub(crate) fn subscribers_of(&self, channel: &[u8]) -> u64 {
         self.theirs.get(&(false, channel.to_vec())).copied().unwrap_or(0)
     }
 
@@ -91,49 +101,4 @@ impl Subscribers {
         let matching = patterns.filter(|((_, pattern), _)| quipu_store::fits(pattern, channel));
         self.subscribers_of(channel) + matching.map(|(_, number)| number).sum::<u64>()
     }
-}
-
-impl Server {
-    /// Notes that the number of subscribers here has grown or shrunk by one.
-    pub(crate) fn note_subscribers(&mut self, is_pattern: bool, name: &[u8], has_grown: bool) {
-        if self.links.is_empty() {
-            return;
-        }
-        let number = self.channels.subscribers_of(is_pattern, name);
-        let links = self.links.values_mut();
-        for untold in links.filter_map(|link| link.subscribers.untold.as_mut()) {
-            // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
-            let name = (is_pattern, name.to_vec());
-            let is_unknown = untold.remove(&name).unwrap_or(has_grown && number == 1);
-            if number > 0 || !is_unknown {
-                untold.insert(name, is_unknown);
-            }
-        }
-        self.news.send_modify(|times| *times += 1);
-    }
-
-    /// Returns the number of subscribers of a channel at all linked sites.
-    pub(crate) fn subscribers_of(&self, channel: &[u8]) -> i64 {
-        let others = self.links.values().map(|link| link.subscribers.subscribers_of(channel));
-        total(self.channels.subscribers_of(false, channel), others)
-    }
-
-    /// Publishes a message at all sites. Returns the number of receivers at the linked ones.
-    pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> i64 {
-        let receivers = self.channels.publish(channel, payload);
-        if self.ranges.is_some() {
-            // As in Redis Cluster, only receivers at this server count.
-            self.relay(channel, payload);
-            return total(receivers, std::iter::empty());
-        }
-        if self.config.log.is_some() {
-            self.publish_to_readers(channel, payload);
-        }
-        self.publish_on_links(channel, payload);
-        total(receivers, self.links.values().map(|link| link.subscribers.receivers_of(channel)))
-    }
-}
-
-fn total(here: usize, others: impl Iterator<Item = u64>) -> i64 {
-    i64::try_from(others.fold(here as u64, u64::saturating_add)).unwrap_or(i64::MAX)
 }

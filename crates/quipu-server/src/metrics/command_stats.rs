@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
-use crate::client::commands::Known;
+use quipu_store::CommandSpec;
 
 /// The number of a quick command's first calls that are all timed.
 const EARLY: u64 = 17;
@@ -35,7 +35,7 @@ pub(crate) struct CommandStats {
     pub(crate) durations: Durations,
     calls: u64,
     /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
-    latest: Option<Known>,
+    latest: Option<&'static CommandSpec>,
     repeated: u64,
     /// By the number of the command.
     commands: Vec<Option<Box<Calls>>>,
@@ -64,10 +64,10 @@ impl CommandStats {
 
     /// Counts a call. Returns true if it must be timed.
     #[inline]
-    pub(crate) fn count(&mut self, command: Known) -> bool {
+    pub(crate) fn count(&mut self, command: &'static CommandSpec) -> bool {
         self.calls += 1;
         let is_next = self.calls.is_multiple_of(TIMED);
-        if !is_next && self.latest.is_some_and(|latest| latest.spec().id == command.spec().id) {
+        if !is_next && self.latest.is_some_and(|latest| std::ptr::eq(latest, command)) {
             self.repeated += 1;
             return false;
         }
@@ -75,7 +75,7 @@ impl CommandStats {
     }
 
     /// Counts a call of another command than before. Returns true if it is one of the first.
-    fn count_other(&mut self, command: Known) -> bool {
+    fn count_other(&mut self, command: &'static CommandSpec) -> bool {
         self.settle();
         let calls = self.of(command);
         calls.count += 1;
@@ -93,26 +93,26 @@ impl CommandStats {
     }
 
     /// Counts a call that was refused before it began.
-    pub(crate) fn refuse(&mut self, command: Known) {
+    pub(crate) fn refuse(&mut self, command: &'static CommandSpec) {
         self.of(command).refused += 1;
     }
 
     /// Counts a call that was answered with an error.
-    pub(crate) fn fail(&mut self, command: Known) {
+    pub(crate) fn fail(&mut self, command: &'static CommandSpec) {
         self.of(command).failed += 1;
     }
 
     #[inline]
-    fn of(&mut self, command: Known) -> &mut Calls {
-        let number = command.spec().id;
+    fn of(&mut self, command: &'static CommandSpec) -> &mut Calls {
+        let number = command.id;
         if number >= self.commands.len() {
             self.commands.resize_with(number + 1, || None);
         }
-        self.commands[number].get_or_insert_with(|| Box::new(Calls::new(command.name())))
+        self.commands[number].get_or_insert_with(|| Box::new(Calls::new(command.name)))
     }
 
     /// Notes how long a call took.
-    pub(crate) fn time(&mut self, command: Known, took: Duration) {
+    pub(crate) fn time(&mut self, command: &'static CommandSpec, took: Duration) {
         let (are_kept, nanos) = (self.durations.are_kept, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
         let calls = self.of(command);
         // The call may have reset the counts.
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn commands_show_calls_times_and_errors() {
-        let (mut usage, get) = (CommandStats::default(), Known::find(&[b"GET"]).unwrap());
+        let (mut usage, get) = (CommandStats::default(), CommandSpec::find(&[b"GET"]).unwrap());
         for micros in 1..=1000 {
             usage.count(get);
             usage.time(get, Duration::from_micros(micros));

@@ -4,11 +4,6 @@
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) commands: u64,
-    pub(crate) connections: u64,
-    pub(crate) refused: u64,
-    /// Clients that were disconnected because of `maxmemory-clients`, and because of `client-output-buffer-limit`.
-    pub(crate) evicted_clients: u64,
-    pub(crate) output_limit_disconnections: u64,
     /// Commands that ended in a panic.
     pub(crate) panics: u64,
     /// Sessions with the shared log that have failed after they had worked.

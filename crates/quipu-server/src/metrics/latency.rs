@@ -4,10 +4,9 @@
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::clock;
-use crate::server::Server;
 use crate::small_map::SmallMap;
 
 /// Maximum number of samples of an event that are kept, as in Redis.
@@ -75,6 +74,20 @@ impl Latency {
         }
         if event.samples.len() > KEPT {
             event.samples.pop_front();
+        }
+    }
+
+    /// Returns the beginning of an event, unless the monitor is off.
+    #[inline]
+    pub(crate) fn begin(&self) -> Option<Instant> {
+        self.is_on().then(clock::instant)
+    }
+
+    /// Notes an event that [began](Self::begin) earlier and ends at `now`, in milliseconds.
+    #[inline]
+    pub(crate) fn end(&mut self, event: &'static str, begin: Option<Instant>, now: u64) {
+        if let Some(begin) = begin {
+            self.note(event, begin.elapsed(), now);
         }
     }
 
@@ -150,19 +163,6 @@ fn age(seconds: u64) -> String {
     let units = [('d', 86_400), ('h', 3600), ('m', 60)];
     let (unit, size) = units.into_iter().find(|(_, size)| seconds >= *size).unwrap_or(('s', 1));
     format!("{}{unit}", seconds / size)
-}
-
-impl Server {
-    /// Does some work, and notes how long it took if the monitor is on.
-    pub(crate) fn watch<T>(&mut self, event: &'static str, work: impl FnOnce(&mut Self) -> T) -> T {
-        if !self.latency.is_on() {
-            return work(self);
-        }
-        let begin = clock::instant();
-        let result = work(self);
-        self.latency.note(event, begin.elapsed(), self.site.store.now());
-        result
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,11 @@
-//! TODO
+//! Measurements: counters, statistics of commands, slow events, and the resources of the process.
+//!
+//! `status` presents them.
+//!
+//! Imports: `clock`, `small_map`.
 
 pub(crate) mod command_stats;
 pub(crate) mod counters;
 pub(crate) mod latency;
+pub(crate) mod process;
+pub(crate) mod slow_log;

@@ -2,14 +2,12 @@
 //!
 //! Another site's eviction arrives as a deletion. So deletions count, unless all other sites say that they do not evict.
 
-use std::fmt::{self, Write as _};
 use std::thread::park_timeout;
 use std::time::Duration;
 
-use quipu_store::{Policy, Reply};
+use quipu_store::Reply;
 
 use super::import::{Import, ImportError};
-use crate::server::Server;
 
 /// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
 const WAIT_TIMEOUT: &[u8] = b"10000";
@@ -78,27 +76,5 @@ impl Import {
         if count > 0 {
             self.summary.leave_out(reason, b"", count);
         }
-    }
-}
-
-impl Server {
-    /// Returns true if this site evicts keys when its memory is full.
-    pub(crate) fn may_evict(&self) -> bool {
-        self.config.max_memory > 0 && self.site.store.policy().0 != Policy::None
-    }
-
-    /// Counts the keys that other sites have removed since the store's count was `before`, if that can be an eviction.
-    pub(crate) fn count_removed(&mut self, before: u64) {
-        let removed = self.site.store.lookups().removed.saturating_sub(before);
-        let keeping = || self.links.values().filter(|link| !link.may_evict).count();
-        if removed > 0 && keeping() + 1 < self.site.members().len() {
-            self.migration.removed += removed;
-        }
-    }
-
-    /// Writes the lines of `INFO` about evictions at other sites.
-    pub(crate) fn write_evictions(&self, text: &mut String) -> fmt::Result {
-        let peers = self.sum(|shard| shard.links.values().filter(|link| link.may_evict).count() as u64);
-        write!(text, "evicting_peers:{peers}\r\nevicting_peers_removed_keys:{}\r\n", self.migration.removed)
     }
 }

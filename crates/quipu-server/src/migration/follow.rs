@@ -20,8 +20,8 @@ use super::progress::{FollowProgress, Stage, lock};
 use super::source::{Source, answer, connect, request};
 use super::with_slots;
 use crate::clock::steady;
-use crate::cluster::Ranges;
-use crate::server::Server;
+use crate::config::Config;
+use crate::slots::Range;
 
 /// Time between two attempts to connect, and between two heartbeats, in milliseconds.
 const PAUSE: u64 = 1000;
@@ -33,7 +33,7 @@ const MAX_DELAY: u64 = 100;
 const SILENCE: u64 = 60_000;
 
 /// This server, as the thread reaches it.
-pub(super) struct Target {
+pub(crate) struct Target {
     address: String,
     password: Option<String>,
     port: u16,
@@ -42,14 +42,11 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub(super) fn of(server: &Server) -> Self {
-        let port = server.port;
-        let bound = server.config.bind.first().copied().filter(|address| !address.is_unspecified());
+    pub(crate) fn new(config: &Config, port: u16, held: &[u16]) -> Self {
+        let bound = config.bind.first().copied().filter(|address| !address.is_unspecified());
         let address = SocketAddr::new(bound.unwrap_or(Ipv4Addr::LOCALHOST.into()), port).to_string();
-        let slots =
-            |ranges: &Ranges| server.held().into_iter().map(|range| ranges.range(range).slots()).collect();
-        let slots = server.ranges.as_ref().map(slots);
-        Self { address, password: server.config.password.clone(), port, slots }
+        let slots = held.iter().map(|range| config.range(*range).map(Range::slots)).collect();
+        Self { address, password: config.password.clone(), port, slots }
     }
 }
 

@@ -8,16 +8,14 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
-use quipu_store::{DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
+use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
 
 use super::evictions::Evicted;
 use super::pipe::Pipe;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
-use crate::client::commands::Known;
-use crate::client::commands::replay::destination;
 use crate::clock;
-use crate::cluster::slot;
+use crate::slots::slot;
 
 /// Maximum number of commands without a reply, and of their bytes.
 const MAX_COMMANDS: usize = 5000;
@@ -333,11 +331,10 @@ impl Import {
 
     fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
         let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
-        let command = Known::find(args);
-        let keys = command
-            .map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.spec().keys_of(args));
-        let key =
-            keys.get(destination(command.map_or("", Known::name), keys.len())).copied().unwrap_or_default();
+        let command = CommandSpec::find(args);
+        let keys =
+            command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
+        let key = keys.get(destination(command, keys.len())).copied().unwrap_or_default();
         let label = || {
             [&name.to_ascii_uppercase()[..], b" ", &key[..key.len().min(MAX_NAME)]]
                 .concat()
@@ -462,4 +459,9 @@ impl Import {
         self.latest = reply;
         Ok(())
     }
+}
+
+/// Returns the position, among the keys of a command, of the one that receives the result.
+pub(crate) fn destination(command: Option<&CommandSpec>, keys: usize) -> usize {
+    if command.is_some_and(CommandSpec::ends_with_destination) { keys.saturating_sub(1) } else { 0 }
 }

@@ -1,7 +1,12 @@
-//! Moving from Redis and to it, and backups.
+//! Migration from Redis: `quipu import` and `REPLICAOF`.
 //!
 //! Threads of their own read the files and connections of Redis, and send commands to the server as clients do. So they need no state of
 //! the server, and a large file does not hold up other clients.
+//!
+//! - `import.rs`, `files.rs`: commands from RDB and AOF files. `follow.rs`: the thread that follows a running Redis.
+//! - `state.rs`, `progress.rs`: the server's view of that thread. `summary.rs`, `evictions.rs`: data that was left out.
+//!
+//! Imports: `clock`, `config`, `logging`, `net`, `slots`.
 
 pub(crate) mod batch;
 pub(crate) mod evictions;
@@ -12,17 +17,13 @@ pub(crate) mod pipe;
 pub(crate) mod progress;
 pub(crate) mod scratch;
 pub(crate) mod source;
+pub(crate) mod state;
 pub(crate) mod summary;
 
 use std::ops::RangeInclusive;
 
-pub(crate) use crate::client::commands::replay::Migration;
-pub(crate) use crate::shard::saves::{NAME, Saves};
-pub use crate::storage::backup::backup;
 pub use files::import_files;
 pub use import::{Import, ImportError};
-pub(crate) use progress::{FollowProgress, Following, Stage};
-pub(crate) use source::Source;
 pub use source::connect;
 pub use summary::{LeftOut, Summary};
 

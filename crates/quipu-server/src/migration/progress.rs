@@ -1,31 +1,21 @@
 //! The state of following a Redis, as the server and its clients see it.
 
 use std::fmt::{self, Write as _};
-use std::fs;
-use std::io::ErrorKind;
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{park_timeout, spawn};
 use std::time::Duration;
 
-use quipu_site::IN_SYNC;
-
-use super::follow::{Follower, Target};
 use super::source::Source;
 use super::summary::Summary;
 use crate::clock::steady;
-use crate::logging::Level;
-use crate::server::Server;
 
 /// Time between two looks at the progress while a client waits for its end.
 const SHORT: Duration = Duration::from_millis(5);
 
 /// Time for which `REPLICAOF NO ONE` waits for a lost link, in milliseconds.
 const RESUME: u64 = 5000;
-
-/// The file in the data directory that names the Redis until `REPLICAOF NO ONE`, so that a restart does not hide a migration.
-const MARKER: &str = "replicaof";
 
 /// The state of the thread, for `INFO` and `ROLE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,123 +61,25 @@ pub(crate) struct FollowProgress {
     pub(crate) own: Mutex<String>,
 }
 
-/// A Redis that this site follows.
-pub(crate) struct Following {
-    pub(crate) source: Source,
-    pub(crate) progress: Arc<FollowProgress>,
-    /// The ranges whose keys are replicated.
-    ranges: Vec<u16>,
-    /// The reasons for missing data that are in the server's log.
-    reported: Vec<String>,
-}
-
-impl Following {
-    /// Tells the thread to end. A snapshot ends at once. After it, the thread first executes what the Redis has changed so far, unless
-    /// this is called again.
-    pub(crate) fn stop(&self) {
-        let (source, progress) = (self.source.clone(), Arc::clone(&self.progress));
-        let is_again = progress.is_leaving.swap(true, Relaxed);
-        if is_again || !progress.is_whole.load(Relaxed) || progress.stage() == Stage::Ended {
-            return progress.stop();
+impl FollowProgress {
+    /// Tells the thread to end. During a snapshot it ends at once. After it, the thread first executes what the Redis has changed so far,
+    /// unless this is called again.
+    pub(crate) fn leave(self: Arc<Self>, source: Source) {
+        let is_again = self.is_leaving.swap(true, Relaxed);
+        if is_again || !self.is_whole.load(Relaxed) || self.stage() == Stage::Ended {
+            return self.stop();
         }
         spawn(move || {
             // A full sync can give the Redis a new replication ID after it has answered.
             let mut refusal = String::new();
-            let is_confirmed = (0..2)
-                .find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| progress.wait_for(&end)));
-            *lock(&progress.refusal) = refusal;
-            progress.is_confirmed.store(is_confirmed == Some(true), Relaxed);
-            progress.stop();
+            let is_confirmed =
+                (0..2).find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| self.wait_for(&end)));
+            *lock(&self.refusal) = refusal;
+            self.is_confirmed.store(is_confirmed == Some(true), Relaxed);
+            self.stop();
         });
     }
-}
 
-impl Server {
-    /// Begins to follow a Redis.
-    pub(crate) fn follow(&mut self, source: Source) -> std::io::Result<()> {
-        let marker = self.directory.join(MARKER);
-        fs::write(&marker, source.to_string())?;
-        fs::File::open(&marker)?.sync_all()?;
-        fs::File::open(&self.directory)?.sync_all()?;
-        let progress = Arc::new(FollowProgress::default());
-        let follower = Follower::new(source.clone(), Target::of(self), Arc::clone(&progress));
-        spawn(move || follower.run());
-        self.following = Some(Following { source, progress, ranges: self.held(), reported: Vec::new() });
-        self.migration.last = None;
-        Ok(())
-    }
-
-    /// Returns the reply to `REPLICAOF NO ONE` if no Redis is followed.
-    pub(crate) fn farewell_after_restart(&self) -> String {
-        let warning = self.interrupted_migration();
-        self.remove_marker();
-        warning.map_or_else(|| "OK".to_owned(), |warning| format!("OK, but {warning}"))
-    }
-
-    fn interrupted_migration(&self) -> Option<String> {
-        let source = fs::read(self.directory.join(MARKER)).ok()?;
-        Some(format!(
-            "a restart has ended the replication from {}: its later changes are missing",
-            source.escape_ascii()
-        ))
-    }
-
-    fn remove_marker(&self) {
-        match fs::remove_file(self.directory.join(MARKER)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                self.logger.log(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
-            }
-            _ => {}
-        }
-    }
-
-    /// Tells the operator the state of the link to the Redis. Forgets the Redis once this site no longer follows it, and wakes the client
-    /// that waits for that.
-    pub(crate) fn watch_following(&mut self) {
-        self.watch_replays();
-        if !std::mem::replace(&mut self.migration.has_started, true)
-            && let Some(warning) = self.interrupted_migration().filter(|_| self.following.is_none())
-        {
-            self.logger.log(Level::Warning, warning);
-        }
-        let Some(mut following) = self.following.take() else { return };
-        let (source, progress) = (following.source.to_string(), Arc::clone(&following.progress));
-        if following.ranges != self.held() {
-            following.ranges = self.held();
-            progress.fail("a range has moved to or from this server".to_owned());
-        }
-        let (stage, problem) = (progress.stage(), progress.problem());
-        if !problem.is_empty() {
-            self.shard.logger.link_state(&source, &problem);
-        } else if stage == Stage::Follows {
-            self.shard.logger.link_state(&source, IN_SYNC);
-        }
-        for (reason, left_out) in &lock(&progress.summary).left_out {
-            if !following.reported.contains(reason) {
-                following.reported.push(reason.clone());
-                self.logger
-                    .log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
-            }
-        }
-        if stage == Stage::Ended && progress.stops.load(Relaxed) {
-            self.shard.logger.forget(&source);
-            self.remove_marker();
-            self.migration.last = Some(following);
-            self.news.send_modify(|times| *times += 1);
-        } else {
-            self.following = Some(following);
-        }
-    }
-
-    /// Writes the lines of `INFO` about evictions at other sites, and about the Redis that was followed last.
-    pub(crate) fn write_last_migration(&self, text: &mut String) -> fmt::Result {
-        self.write_evictions(text)?;
-        let Some(Following { source, progress, .. }) = &self.migration.last else { return Ok(()) };
-        write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.farewell())
-    }
-}
-
-impl FollowProgress {
     pub(crate) fn stage(&self) -> Stage {
         match self.stage.load(Relaxed) {
             0 => Stage::Connects,
@@ -225,7 +117,7 @@ impl FollowProgress {
         write!(text, "master_link_problem:{}\r\n", self.problem())
     }
 
-    fn problem(&self) -> String {
+    pub(super) fn problem(&self) -> String {
         lock(&self.problem).clone()
     }
 

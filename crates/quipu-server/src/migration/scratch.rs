@@ -27,7 +27,7 @@ impl Scratch {
         let mut store = Store::new(ReplicaId::new(NodeName::new("import"), 1), fastrand::u64(..));
         store.write_format(FORMAT);
         store.set_time(clock::wall());
-        store.forget_recent(|_, _| true, true);
+        store.recent.forget(|_, _| true, true);
         Self { store, database: 0, replies: VecDeque::new() }
     }
 
@@ -40,7 +40,7 @@ impl Scratch {
         self.replies.push_back(out.take().pop().unwrap_or(Reply::Null));
         // Nobody needs the changes, or what they have removed.
         self.store.take_frames().for_each(drop);
-        drop(self.store.take_lazy_free());
+        drop(self.store.keys.take_lazy_free());
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
@@ -51,9 +51,11 @@ impl Scratch {
                 self.store.replay(args)?;
             }
             (b"select", [number]) => self.database = database(number),
-            (b"function", arguments @ [_, ..]) => self.store.function(arguments, out),
+            (b"function", arguments @ [_, ..]) => {
+                quipu_store::run_function_command(&mut self.store, arguments, out)
+            }
             (b"script", [name, text]) if name.eq_ignore_ascii_case(b"load") => {
-                _ = self.store.load_script(text)?;
+                _ = quipu_store::Script::load(&mut self.store, text)?;
             }
             (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
             _ => {

@@ -15,12 +15,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use futures_util::StreamExt;
 use quipu_site::SnapshotStep;
-use quipu_store::lean;
+use quipu_store::ordered;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
-use super::error::{Error, FailureKind, failed};
+use super::error::{FailureKind, NatsError, failed};
 use super::retention;
 use super::traffic::Traffic;
 use crate::clock::instant;
@@ -89,7 +89,7 @@ impl Bucket {
         name: &str,
         replicas: usize,
         site: Option<&str>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, NatsError> {
         let objects = if let Ok(objects) = context.get_object_store(name).await {
             objects
         } else {
@@ -115,10 +115,10 @@ impl Bucket {
     }
 
     /// Fails if the bucket can lose the snapshot, or has lost it. Removes abandoned snapshots.
-    pub(crate) async fn check(&self) -> Result<(), Error> {
+    pub(crate) async fn check(&self) -> Result<(), NatsError> {
         let content = self.content().await?;
         if self.had_snapshot.replace(content.is_complete) && !content.is_complete {
-            return Err(Error::new("the snapshot was removed from NATS"));
+            return Err(NatsError::new("the snapshot was removed from NATS"));
         }
         let is_abandoned = {
             let mut unfinished = self.unfinished.borrow_mut();
@@ -137,7 +137,7 @@ impl Bucket {
     }
 
     /// Opens the snapshot, and returns its first part. One that lacks chunks counts as none.
-    pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, Error> {
+    pub(crate) async fn load(&self) -> Result<Option<Vec<u8>>, NatsError> {
         if !self.content().await?.is_complete {
             return Ok(None);
         }
@@ -146,7 +146,7 @@ impl Bucket {
         self.load_more().await
     }
 
-    pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, Error> {
+    pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else { return Ok(None) };
         receive_bytes(object, LONGEST).await.map(Some).map_err(failed(CANNOT_READ))
@@ -157,7 +157,7 @@ impl Bucket {
         *self.loading.lock().await = None;
     }
 
-    pub(crate) async fn save(&self, step: SnapshotStep) -> Result<(), Error> {
+    pub(crate) async fn save(&self, step: SnapshotStep) -> Result<(), NatsError> {
         let mut saving = self.saving.lock().await;
         match (step, &mut *saving) {
             (SnapshotStep::Begin, _) => *saving = Some(self.begin().await?),
@@ -173,12 +173,12 @@ impl Bucket {
                 }
             }
             (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
-            (_, None) => return Err(Error::new(format!("{CANNOT_WRITE}: it has not begun"))),
+            (_, None) => return Err(NatsError::new(format!("{CANNOT_WRITE}: it has not begun"))),
         }
         Ok(())
     }
 
-    async fn begin(&self) -> Result<Saving, Error> {
+    async fn begin(&self) -> Result<Saving, NatsError> {
         let (content, author) = (self.content().await?, self.author.as_deref().unwrap_or_default());
         // Otherwise a site that is interrupted again and again would fill the bucket.
         let has_own = content.unfinished.iter().any(|(id, _)| id.starts_with(author));
@@ -188,7 +188,7 @@ impl Bucket {
         Ok(Saving { id, replaces, digest: Sha256::new(), size: 0, chunks: 0 })
     }
 
-    async fn end(&self, saving: &Saving) -> Result<(), Error> {
+    async fn end(&self, saving: &Saving) -> Result<(), NatsError> {
         let meta = json!({
             "name": COPY,
             "bucket": self.name,
@@ -207,14 +207,14 @@ impl Bucket {
     }
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
-    async fn clean(&self, content: Content) -> Result<Option<u64>, Error> {
+    async fn clean(&self, content: Content) -> Result<Option<u64>, NatsError> {
         let none = || json!({ "name": COPY, "bucket": self.name, "nuid": "none", "deleted": true });
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
 
     /// Stores a meta message, and removes the earlier chunks that it does not name. Returns its sequence number, or `None` if
     /// another site was faster.
-    async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, Error> {
+    async fn commit(&self, meta: &Value, replaces: u64) -> Result<Option<u64>, NatsError> {
         let message = PublishMessage::build()
             .payload(meta.to_string().into())
             .header("Nats-Rollup", "sub")
@@ -230,13 +230,13 @@ impl Bucket {
     }
 
     /// Removes the chunks of an object, or those before a sequence number.
-    async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), Error> {
+    async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), NatsError> {
         let purge = self.stream.purge().filter(self.subject(id)).sequence(before.unwrap_or(0));
         let purge = async { purge.await.map(drop).map_err(failed("cannot remove an old snapshot")) };
         self.traffic.wait(purge).await
     }
 
-    async fn content(&self) -> Result<Content, Error> {
+    async fn content(&self) -> Result<Content, NatsError> {
         let mut before = self.meta().await?;
         loop {
             let mut chunks = self.chunks().await?;
@@ -257,7 +257,7 @@ impl Bucket {
         }
     }
 
-    async fn meta(&self) -> Result<(u64, Value), Error> {
+    async fn meta(&self) -> Result<(u64, Value), NatsError> {
         let meta = async {
             match self.stream.get_last_raw_message_by_subject(&self.meta_subject()).await {
                 // A meta message that cannot be read names no snapshot.
@@ -270,7 +270,7 @@ impl Bucket {
     }
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
-    async fn chunks(&self) -> Result<ChunkCounts, Error> {
+    async fn chunks(&self) -> Result<ChunkCounts, NatsError> {
         let list = async {
             let prefix = self.subject("");
             let subjects = self.stream.info_with_subjects(">").await.map_err(failed(NO_BUCKET))?;
@@ -282,7 +282,7 @@ impl Bucket {
                 let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
                 chunks.extend(subject.strip_prefix(&prefix).map(|id| (id.to_owned(), count)));
             }
-            lean::sort(&mut chunks);
+            ordered::sort(&mut chunks);
             Ok(chunks)
         };
         self.traffic.wait(list).await
@@ -297,7 +297,7 @@ impl Bucket {
     }
 }
 
-fn overtaken() -> Error {
-    Error::new(format!("{CANNOT_WRITE}: another site has replaced or removed it"))
+fn overtaken() -> NatsError {
+    NatsError::new(format!("{CANNOT_WRITE}: another site has replaced or removed it"))
         .of_kind(FailureKind::Transient)
 }

@@ -13,7 +13,7 @@ use quipu_crdt::NodeName;
 use quipu_site::StoredMessage;
 
 use super::engine::site_of;
-use super::error::{Error, FailureKind, failed};
+use super::error::{FailureKind, NatsError, failed};
 use super::traffic::Traffic;
 
 /// The limits of one pull request.
@@ -46,7 +46,11 @@ pub(crate) struct Consumer {
 
 impl Consumer {
     /// Begins to read after a position.
-    pub(crate) async fn new(context: &Context, stream: &Stream<()>, position: u64) -> Result<Self, Error> {
+    pub(crate) async fn new(
+        context: &Context,
+        stream: &Stream<()>,
+        position: u64,
+    ) -> Result<Self, NatsError> {
         let config = pull::Config {
             deliver_policy: match position {
                 0 => DeliverPolicy::All,
@@ -68,7 +72,7 @@ impl Consumer {
     }
 
     /// Waits for the next messages.
-    pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, Error> {
+    pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, NatsError> {
         let mut posted = Vec::new();
         while posted.is_empty() {
             let mut next = traffic.wait(self.next()).await?;
@@ -85,7 +89,7 @@ impl Consumer {
         Ok(posted)
     }
 
-    async fn next(&mut self) -> Result<Option<Message>, Error> {
+    async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending.0 == 0 || self.pending.1 == 0 {
             let (expires, heartbeat) = (EXPIRES.as_nanos(), HEARTBEAT.as_nanos());
             let request = format!(
@@ -100,7 +104,7 @@ impl Consumer {
     }
 
     /// Returns the message of the log, or `None` for a status.
-    fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, Error> {
+    fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {
             StatusCode::OK => {}
@@ -117,11 +121,11 @@ impl Consumer {
                 self.pending = (0, 0);
                 return Ok(None);
             }
-            status => return Err(Error::new(format!("{CANNOT_READ}: {status} {description}"))),
+            status => return Err(NatsError::new(format!("{CANNOT_READ}: {status} {description}"))),
         }
         self.pending = (self.pending.0.saturating_sub(1), self.pending.1.saturating_sub(message.length));
         let message = jetstream::Message { message, context: self.context.clone() };
-        let info = message.info().map_err(|error| Error::new(format!("{CANNOT_READ}: {error}")))?;
+        let info = message.info().map_err(|error| NatsError::new(format!("{CANNOT_READ}: {error}")))?;
         self.delivered += 1;
         if info.consumer_sequence != self.delivered {
             return Err(interrupted("a delivery was lost"));
@@ -137,6 +141,6 @@ fn ends_request(description: &str) -> bool {
     matches!(description, "Message Size Exceeds MaxBytes" | "Batch Completed")
 }
 
-fn interrupted(reason: &str) -> Error {
-    Error::new(format!("{CANNOT_READ}: {reason}")).of_kind(FailureKind::Transient)
+fn interrupted(reason: &str) -> NatsError {
+    NatsError::new(format!("{CANNOT_READ}: {reason}")).of_kind(FailureKind::Transient)
 }

@@ -15,11 +15,11 @@ use tokio::sync::{Mutex, watch};
 
 use super::bucket::Bucket;
 use super::consumer::Consumer;
-use super::error::{Error, FailureKind, failed};
+use super::error::{FailureKind, NatsError, failed};
 use super::retention;
 use super::traffic::{MAX_WAIT, Traffic};
-use crate::cluster::Range;
-use crate::replication::shared_log::SharedLog;
+use crate::config::network::SharedLog;
+use crate::slots::Range;
 
 /// The name of a log without one.
 const NAME: &str = "quipu";
@@ -118,17 +118,17 @@ fn can_replicate(version: &str) -> bool {
 }
 
 /// Refuses a stream that may not keep the messages of a site in order.
-fn check_replicas(version: &str, replicas: usize) -> Result<(), Error> {
+fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
     if replicas <= 1 || can_replicate(version) {
         return Ok(());
     }
-    Err(Error::new(format!(
+    Err(NatsError::new(format!(
         "a stream with {replicas} replicas needs NATS 2.10 or later, and this is {version}"
     )))
 }
 
 /// Creates the stream of a log, unless it is there. Returns the number of its replicas.
-async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, Error> {
+async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, NatsError> {
     let config = stream::Config {
         name: stream.to_owned(),
         subjects: vec![format!("{name}.0.*")],
@@ -146,7 +146,12 @@ async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo)
 }
 
 /// Refuses to begin a stream beside those of another number of ranges. This server would serve other content than its cluster.
-async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Range>) -> Result<(), Error> {
+async fn check_ranges(
+    context: &Context,
+    name: &str,
+    own: &str,
+    range: Option<Range>,
+) -> Result<(), NatsError> {
     if context.get_stream(own).await.is_ok() {
         return Ok(());
     }
@@ -159,7 +164,7 @@ async fn check_ranges(context: &Context, name: &str, own: &str, range: Option<Ra
     let mut streams = context.stream_names();
     while let Some(Ok(stream)) = streams.next().await {
         if let Some(count) = count(&stream).filter(|count| range.is_none_or(|range| range.count != *count)) {
-            return Err(Error::new(format!(
+            return Err(NatsError::new(format!(
                 "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
             )));
         }
@@ -173,7 +178,7 @@ async fn open(
     servers: &[String],
     site: NodeName,
     events: watch::Sender<Option<String>>,
-) -> Result<Client, Error> {
+) -> Result<Client, NatsError> {
     let mut options = ConnectOptions::new()
         .name(format!("quipu {site}"))
         .connection_timeout(TIMEOUT)
@@ -194,7 +199,7 @@ async fn open(
         options = options
             .credentials_file(path)
             .await
-            .map_err(|error| Error::new(format!("{problem}: {error}")))?;
+            .map_err(|error| NatsError::new(format!("{problem}: {error}")))?;
     }
     let servers: Vec<ServerAddr> =
         servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
@@ -206,7 +211,7 @@ async fn open(
     let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
     let max = client.max_payload();
     if max < LONGEST_MESSAGE {
-        return Err(Error::new(format!(
+        return Err(NatsError::new(format!(
             "NATS accepts only messages of {max} bytes: set max_payload to 1MB in its configuration"
         )));
     }
@@ -219,7 +224,7 @@ impl Engine {
         log: &SharedLog,
         site: NodeName,
         range: Option<Range>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, NatsError> {
         let (tell, events) = watch::channel(None);
         let (mut name, servers) = parts(&log.address);
         let family = name.clone();
@@ -255,27 +260,27 @@ impl Engine {
     }
 
     /// Waits until the connection is lost.
-    pub(crate) async fn lost(&self) -> Error {
+    pub(crate) async fn lost(&self) -> NatsError {
         let mut events = self.events.clone();
         let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());
-        Error::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
+        NatsError::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
     }
 
     /// Returns the positions of the first message, the last one, and this site's last one.
-    pub(crate) async fn state(&self) -> Result<(u64, u64, u64), Error> {
+    pub(crate) async fn state(&self) -> Result<(u64, u64, u64), NatsError> {
         let info = self.info(false).await?;
         let own = self.own().await?;
         Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
     }
 
     /// Fails if NATS is silent, or could lose messages. Returns the highest position that the stream no longer has.
-    pub(crate) async fn check(&self) -> Result<u64, Error> {
+    pub(crate) async fn check(&self) -> Result<u64, NatsError> {
         self.bucket.check().await?;
         self.removed().await
     }
 
     /// Does the same without the bucket.
-    pub(crate) async fn removed(&self) -> Result<u64, Error> {
+    pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
         let state = self.info(false).await?.state;
         let first = state.first_sequence.max(1);
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
@@ -286,7 +291,7 @@ impl Engine {
         Ok(self.deleted.get().1.max(first - 1))
     }
 
-    async fn info(&self, with_deleted: bool) -> Result<stream::Info, Error> {
+    async fn info(&self, with_deleted: bool) -> Result<stream::Info, NatsError> {
         let info = self.stream.info_builder().with_deleted(with_deleted).fetch();
         let info = self.traffic.wait(async { info.await.map_err(failed("NATS")) }).await?.info;
         retention::check(&info.config)?;
@@ -294,7 +299,7 @@ impl Engine {
     }
 
     /// Returns the position of this site's last message, or 0.
-    async fn own(&self) -> Result<u64, Error> {
+    async fn own(&self) -> Result<u64, NatsError> {
         let own = async {
             match self.stream.get_last_raw_message_by_subject(&self.subject).await {
                 Ok(message) => Ok(message.sequence),
@@ -305,7 +310,7 @@ impl Engine {
         self.traffic.wait(own).await
     }
 
-    pub(crate) async fn carry_out(&self, ask: EngineRequest) -> Result<NatsAnswer, Error> {
+    pub(crate) async fn carry_out(&self, ask: EngineRequest) -> Result<NatsAnswer, NatsError> {
         match ask {
             EngineRequest::Append(after, message) => {
                 self.append(after, message).await.map(NatsAnswer::Appended)
@@ -324,21 +329,19 @@ impl Engine {
         }
     }
 
-    async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, Error> {
+    async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, NatsError> {
         let size = message.len();
         let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
         match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
             Some(position) => Ok(position),
-            None if self.own().await? != 0 => Err(Error::new(TWIN).of_kind(FailureKind::Twin)),
+            None if self.own().await? != 0 => Err(NatsError::new(TWIN).of_kind(FailureKind::Twin)),
             // Usually another site has removed it, because a snapshot covers it.
-            None => {
-                Err(Error::new("cannot append: the previous message was removed")
-                    .of_kind(FailureKind::Transient))
-            }
+            None => Err(NatsError::new("cannot append: the previous message was removed")
+                .of_kind(FailureKind::Transient)),
         }
     }
 
-    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, Error> {
+    async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
         let mut reading = self.reading.lock().await;
         let consumer = if let Some(consumer) = reading.take().filter(|consumer| consumer.position == after) {
             consumer

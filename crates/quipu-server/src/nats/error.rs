@@ -4,7 +4,7 @@ use std::fmt;
 
 /// An error, for the operator.
 #[derive(Debug)]
-pub(crate) struct Error {
+pub(crate) struct NatsError {
     text: String,
     pub(crate) kind: FailureKind,
 }
@@ -20,7 +20,7 @@ pub(crate) enum FailureKind {
     Other,
 }
 
-impl Error {
+impl NatsError {
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), kind: FailureKind::Other }
     }
@@ -30,20 +30,20 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
+impl fmt::Display for NatsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
 }
 
 /// Returns an error with its cause.
-pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> Error {
+pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> NatsError {
     move |error| describe(what, &error)
 }
 
-fn describe(what: &str, error: &dyn std::error::Error) -> Error {
+fn describe(what: &str, error: &dyn std::error::Error) -> NatsError {
     let text = error.to_string();
     // Some texts have their cause, and some not.
     let cause = error.source().map(ToString::to_string).filter(|cause| !text.contains(cause.as_str()));
-    Error::new(format!("{what}: {text}{}", cause.map_or(String::new(), |cause| format!(": {cause}"))))
+    NatsError::new(format!("{what}: {text}{}", cause.map_or(String::new(), |cause| format!(": {cause}"))))
 }

@@ -1,4 +1,9 @@
-//! TODO
+//! NATS JetStream as the engine of the shared log.
+//!
+//! - `engine.rs`: the connection and its requests. `consumer.rs` reads the log, and `bucket.rs` holds the snapshot.
+//! - `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
+//!
+//! Imports: `clock`, `config`, `net`, `slots`, `tasks`.
 
 pub(crate) mod bucket;
 pub(crate) mod consumer;
@@ -6,3 +11,108 @@ pub(crate) mod engine;
 pub(crate) mod error;
 pub(crate) mod retention;
 pub(crate) mod traffic;
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use async_nats::Subject;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::clock::instant;
+use crate::net::framing::SILENCE;
+use crate::tasks::spawn;
+use engine::{Engine, token};
+
+/// The timeout of messages whose loss has a fallback.
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A connection to the engine.
+pub(crate) struct NatsSession {
+    pub(crate) engine: Engine,
+    /// The subjects of the other ends of tunnels.
+    tunnels: RefCell<Vec<Subject>>,
+    since: Instant,
+    is_over: Cell<bool>,
+    /// True if the next session would probably fail in the same way.
+    backs_off: Cell<bool>,
+    /// Wakes the tasks of a session that is over.
+    end: Notify,
+}
+
+impl NatsSession {
+    pub(crate) fn new(engine: Engine) -> Rc<Self> {
+        Rc::new(Self {
+            engine,
+            tunnels: RefCell::default(),
+            since: instant(),
+            is_over: Cell::new(false),
+            backs_off: Cell::new(false),
+            end: Notify::new(),
+        })
+    }
+
+    pub(crate) const fn is_over(&self) -> bool {
+        self.is_over.get()
+    }
+
+    /// Returns true if the session has worked for so long that the other sites have noticed it.
+    pub(crate) fn is_settled(&self) -> bool {
+        !self.is_over() && self.since.elapsed() >= SILENCE
+    }
+
+    pub(crate) const fn backs_off(&self) -> bool {
+        self.backs_off.get()
+    }
+
+    pub(crate) fn set_back_off(&self, backs_off: bool) {
+        self.backs_off.set(backs_off);
+    }
+
+    /// Waits until the session is over.
+    pub(crate) async fn ended(&self) {
+        if !self.is_over() {
+            self.end.notified().await;
+        }
+    }
+
+    pub(crate) fn finish(&self) {
+        self.is_over.set(true);
+        self.end.notify_waiters();
+    }
+
+    /// Returns the subject on which a site accepts links and questions.
+    pub(crate) fn dial_subject(&self, site: &str) -> String {
+        format!("{}.dial.{}", self.engine.name, token(site))
+    }
+
+    /// Asks a site for a missing value, without a link. A lost question is repeated.
+    pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
+        let subject = self.dial_subject(site);
+        spawn(async move {
+            _ = timeout(SHORT_TIMEOUT, self.engine.client.publish(subject, question.into())).await
+        });
+    }
+
+    pub(crate) fn add_tunnel(&self, there: Subject) {
+        self.tunnels.borrow_mut().push(there);
+    }
+
+    pub(crate) fn remove_tunnel(&self, there: &Subject) {
+        self.tunnels.borrow_mut().retain(|other| other != there);
+    }
+
+    /// Ends all tunnels and the session, so that the other sites notice at once that this one stops.
+    pub(crate) async fn leave(&self) {
+        let farewell = async {
+            for there in self.tunnels.take() {
+                self.engine.client.publish(there, Vec::new().into()).await.ok()?;
+            }
+            self.engine.client.flush().await.ok()
+        };
+        // Otherwise silence ends the links.
+        let _ = timeout(SHORT_TIMEOUT, farewell).await;
+        self.finish();
+    }
+}

@@ -3,10 +3,10 @@
 use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType};
 
 use super::engine::LONGEST_MESSAGE;
-use super::error::Error;
+use super::error::NatsError;
 
 /// Refuses a stream that can remove, change or reject messages by itself. A limit that only refuses new messages loses none.
-pub(crate) fn check(config: &Config) -> Result<(), Error> {
+pub(crate) fn check(config: &Config) -> Result<(), NatsError> {
     let discards = config.discard == DiscardPolicy::Old;
     let is_small =
         usize::try_from(config.max_message_size).is_ok_and(|size| (1..LONGEST_MESSAGE).contains(&size));
@@ -26,7 +26,9 @@ pub(crate) fn check(config: &Config) -> Result<(), Error> {
         return Ok(());
     }
     let (name, found) = (&config.name, found.join(" and "));
-    Err(Error::new(format!("the stream {name} has {found}, so NATS could lose changes: remove that setting")))
+    Err(NatsError::new(format!(
+        "the stream {name} has {found}, so NATS could lose changes: remove that setting"
+    )))
 }
 
 #[cfg(test)]

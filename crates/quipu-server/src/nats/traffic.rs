@@ -11,7 +11,7 @@ use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::message::PublishMessage;
 use tokio::time::sleep;
 
-use super::error::{Error, FailureKind, failed};
+use super::error::{FailureKind, NatsError, failed};
 use crate::net::framing::SILENCE;
 use crate::tasks::Boxed;
 
@@ -38,8 +38,11 @@ impl Traffic {
     }
 
     /// Waits for a reply. Fails after [`SILENCE`], unless other traffic explains the delay.
-    pub(crate) async fn wait<T>(&self, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let silence: Boxed<'_, Error> = Box::pin(self.silence());
+    pub(crate) async fn wait<T>(
+        &self,
+        reply: impl Future<Output = Result<T, NatsError>>,
+    ) -> Result<T, NatsError> {
+        let silence: Boxed<'_, NatsError> = Box::pin(self.silence());
         tokio::select! {
             biased;
             reply = reply => reply,
@@ -54,7 +57,7 @@ impl Traffic {
         subject: &str,
         (message, size): (PublishMessage, usize),
         what: &'static str,
-    ) -> Result<Option<u64>, Error> {
+    ) -> Result<Option<u64>, NatsError> {
         let stored =
             async { Ok(async { context.send_publish(subject.to_owned(), message).await?.await }.await) };
         let stored: Result<_, PublishError> = self.wait(stored).await?;
@@ -70,7 +73,7 @@ impl Traffic {
     }
 
     /// Counts single seconds, so that a time in which this process did not run counts as one.
-    async fn silence(&self) -> Error {
+    async fn silence(&self) -> NatsError {
         let total = || self.statistics.in_bytes.load(Ordering::Relaxed) + self.confirmed.get();
         let mut idle = 0;
         for _ in 0..MAX_WAIT.as_secs() {
@@ -78,10 +81,10 @@ impl Traffic {
             sleep(Duration::from_secs(1)).await;
             idle = if total() - before < BUSY { idle + 1 } else { 0 };
             if idle == SILENCE.as_secs() {
-                return Error::new(format!("no answer from NATS for {idle} seconds"));
+                return NatsError::new(format!("no answer from NATS for {idle} seconds"));
             }
         }
-        Error::new(format!("no answer from NATS for {} seconds", MAX_WAIT.as_secs()))
+        NatsError::new(format!("no answer from NATS for {} seconds", MAX_WAIT.as_secs()))
     }
 }
 

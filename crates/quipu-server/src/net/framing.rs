@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use quipu_site::Reason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -71,6 +72,17 @@ pub(crate) async fn with_timeout<T>(step: impl Future<Output = io::Result<T>>) -
         let problem = format!("no answer for {} seconds", SILENCE.as_secs());
         Err(io::Error::new(io::ErrorKind::TimedOut, problem))
     })
+}
+
+/// Returns the error for a message that cannot be decoded.
+pub(crate) fn damaged() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
+}
+
+/// Returns the reason as an error. The kind says whether the other site must know it.
+pub(crate) fn link_error(reason: Reason) -> io::Error {
+    let kind = if reason.is_for_both { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
+    io::Error::new(kind, reason.text)
 }
 
 #[cfg(test)]

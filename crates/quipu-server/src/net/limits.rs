@@ -1,4 +1,4 @@
-//! Limits: open files, idle and dead connections, and commands in a second.
+//! Limits of the operating system: open files, and TCP keepalive.
 
 use std::io;
 use std::time::Duration;
@@ -6,9 +6,6 @@ use std::time::Duration;
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepidle, set_tcp_keepintvl};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
-
-use crate::logging::Level;
-use crate::server::{Client, Server};
 
 /// Files that the server needs beside the connections of clients: the log, snapshots, and links to other sites.
 const OWN: u64 = 200;
@@ -30,45 +27,6 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
     }
     let most = usize::try_from(limit.saturating_sub(OWN)).unwrap_or(usize::MAX);
     clients.min(most.max(1))
-}
-
-impl Client {
-    /// Counts a command. Returns the error if the client has sent more than `most` in this second. `now` is in milliseconds.
-    pub(crate) fn check_rate(&self, most: u64, now: u64) -> Option<String> {
-        let (second, commands) = self.pace.get();
-        let commands = if second == now / 1000 { commands + 1 } else { 1 };
-        self.pace.set((now / 1000, commands));
-        (commands > most)
-            .then(|| format!("ERR too many commands: at most {most} in a second are allowed for one client"))
-    }
-}
-
-impl Server {
-    /// Enforces the setting `timeout`. The caller repeats this once a second. Subscribers and monitors may stay silent.
-    pub(crate) fn close_idle_clients(&self) {
-        for client in self.clients.values() {
-            let Some(seconds) = client.idle_seconds.get() else { continue };
-            client.idle_seconds.set(Some(seconds.saturating_add(1)));
-            let state = client.state.get();
-            let listens = || {
-                state.names + state.patterns > 0 || self.monitors.iter().any(|it| it.client.id == client.id)
-            };
-            if self.idle_timeout > 0 && seconds >= self.idle_timeout && !listens() {
-                client.killed.notify_one();
-            }
-        }
-    }
-
-    /// Reports a bug that a client's command has run into.
-    pub(crate) fn report_panic(&mut self, client: &Client) {
-        self.stats.panics += 1;
-        self.site.store.select_all();
-        let (id, command) = (client.id, client.command.get());
-        let text = format!(
-            "client {id} is disconnected: `{command}` panicked and may be incomplete; please report this bug"
-        );
-        self.logger.log(Level::Warning, text);
-    }
 }
 
 /// Enables TCP keepalive, which ends a connection whose other end has disappeared. It begins after `seconds`, unless that is 0.

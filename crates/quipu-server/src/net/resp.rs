@@ -76,10 +76,10 @@ pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a
 
 fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     let (count, mut at) = match number(buffer, 0) {
-        Number::Is(count, after) => (count, after),
-        Number::Partial => return Request::Partial(buffer.len() + 1),
-        Number::Long => return invalid("too big mbulk count string"),
-        Number::Invalid => return invalid("invalid multibulk length"),
+        ParsedNumber::Is(count, after) => (count, after),
+        ParsedNumber::Partial => return Request::Partial(buffer.len() + 1),
+        ParsedNumber::Long => return invalid("too big mbulk count string"),
+        ParsedNumber::Invalid => return invalid("invalid multibulk length"),
     };
     // A negative length is an empty command, as in Redis.
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
@@ -99,10 +99,12 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
             }
         }
         let (length, after) = match number(buffer, at) {
-            Number::Is(length, after) => (length, after),
-            Number::Partial => return Request::Partial((at + SHORTEST * (left + 1)).max(buffer.len() + 1)),
-            Number::Long => return invalid("too big bulk count string"),
-            Number::Invalid => return invalid("invalid bulk length"),
+            ParsedNumber::Is(length, after) => (length, after),
+            ParsedNumber::Partial => {
+                return Request::Partial((at + SHORTEST * (left + 1)).max(buffer.len() + 1));
+            }
+            ParsedNumber::Long => return invalid("too big bulk count string"),
+            ParsedNumber::Invalid => return invalid("invalid bulk length"),
         };
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= ARGUMENT) else {
             return invalid("invalid bulk length");
@@ -120,7 +122,7 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     Request::Command(args, at)
 }
 
-enum Number {
+enum ParsedNumber {
     /// The number, and the position of the next line.
     Is(i64, usize),
     Partial,
@@ -131,10 +133,10 @@ enum Number {
 
 /// Reads the number between the mark at `at` and the end of its line.
 #[inline]
-fn number(buffer: &[u8], at: usize) -> Number {
+fn number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
     short_number(line)
-        .map_or_else(|| long_number(line, at), |(number, length)| Number::Is(number, at + 1 + length))
+        .map_or_else(|| long_number(line, at), |(number, length)| ParsedNumber::Is(number, at + 1 + length))
 }
 
 /// Reads a line with a number of few digits, and returns its length. Returns `None` for any other line.
@@ -157,19 +159,19 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
-fn long_number(line: &[u8], at: usize) -> Number {
+fn long_number(line: &[u8], at: usize) -> ParsedNumber {
     let Some(end) = line.iter().take(LINE).position(|byte| *byte == b'\r') else {
-        return if line.len() > 32 { Number::Long } else { Number::Partial };
+        return if line.len() > 32 { ParsedNumber::Long } else { ParsedNumber::Partial };
     };
     if line.len() < end + 2 {
-        return Number::Partial;
+        return ParsedNumber::Partial;
     }
     if matches!(line[..end], [b'+', ..] | [b'0', _, ..]) {
-        return Number::Invalid;
+        return ParsedNumber::Invalid;
     }
     match std::str::from_utf8(&line[..end]).ok().and_then(|digits| digits.parse().ok()) {
-        Some(number) => Number::Is(number, at + end + 3),
-        None => Number::Invalid,
+        Some(number) => ParsedNumber::Is(number, at + end + 3),
+        None => ParsedNumber::Invalid,
     }
 }
 

@@ -4,13 +4,10 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::path::{Path, PathBuf};
-use std::rc::Rc;
-use std::str::FromStr;
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use tokio::time::sleep;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::{
@@ -25,92 +22,30 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::logging::Level;
-use crate::server::Server;
-use crate::shard::Handle;
-
-/// Interval at which the files are compared with what was read.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+use crate::config::network::{Tls, TlsRule};
 
 /// The first byte of an alert in TLS.
 pub(crate) const ALERT: u8 = 0x15;
 
-/// Settings of encrypted connections. They have the names of Redis.
-#[derive(Clone, Debug, Default)]
-pub struct Tls {
-    /// A port that accepts only encrypted connections. Without it, the ordinary port accepts them, too, if there is a
-    /// certificate.
-    pub port: Option<u16>,
-    /// The server's certificate, followed by the intermediate ones.
-    pub cert_file: Option<PathBuf>,
-    /// The private key of the certificate.
-    pub key_file: Option<PathBuf>,
-    /// The authorities whose certificates are accepted.
-    pub ca_cert_file: Option<PathBuf>,
-    /// The rule for certificates of clients. `None` requires them if there is a file of authorities.
-    pub auth_clients: Option<TlsRule>,
-    /// The rule for encrypted links to other sites.
-    pub cluster: TlsRule,
-}
-
 /// The certificates as connections need them.
 #[derive(Clone, Default)]
 pub(crate) struct Certificates {
-    /// Accepts encrypted connections, if there is a certificate.
-    pub(crate) acceptor: Option<TlsAcceptor>,
-    /// Makes encrypted links to other sites, if they are wanted.
-    pub(crate) connector: Option<TlsConnector>,
+    acceptor: Option<TlsAcceptor>,
+    connector: Option<TlsConnector>,
 }
 
-/// A rule for certificates of clients, or for encrypted links.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TlsRule {
-    /// The other end needs it.
-    Yes,
-    /// It is not used.
-    #[default]
-    No,
-    /// It is used if the other end has it.
-    Optional,
-}
-
-impl TlsRule {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Yes => "yes",
-            Self::No => "no",
-            Self::Optional => "optional",
-        }
-    }
-}
-
-impl FromStr for TlsRule {
-    type Err = &'static str;
-
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        let all = [Self::Yes, Self::No, Self::Optional];
-        let found = all.into_iter().find(|rule| rule.name().eq_ignore_ascii_case(name));
-        found.ok_or("argument must be one of the following: no, yes, optional")
-    }
-}
-
-impl Tls {
-    /// Returns the rule for certificates of clients.
-    pub fn auth_clients(&self) -> TlsRule {
-        self.auth_clients.unwrap_or(if self.ca_cert_file.is_some() { TlsRule::Yes } else { TlsRule::No })
-    }
-
+impl Certificates {
     /// Reads the files.
-    pub(crate) fn load(&self) -> Result<Certificates, String> {
-        let (cert_file, key_file) = match (&self.cert_file, &self.key_file) {
+    pub(crate) fn load(tls: &Tls) -> Result<Self, String> {
+        let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
-            (None, None) if self.port.is_none() && self.cluster == TlsRule::No => {
-                return Ok(Certificates::default());
+            (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
+                return Ok(Self::default());
             }
             _ => return Err("TLS needs --tls-cert-file and --tls-key-file".to_owned()),
         };
-        let acceptor = Some(Arc::new(self.server_config(cert_file, key_file)?).into());
-        let connector = match (self.cluster, &self.ca_cert_file) {
+        let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
+        let connector = match (tls.cluster, &tls.ca_cert_file) {
             (TlsRule::No, _) => None,
             (_, None) => return Err("--tls-cluster needs --tls-ca-cert-file".to_owned()),
             (_, Some(file)) => {
@@ -120,40 +55,48 @@ impl Tls {
                 Some(Arc::new(config).into())
             }
         };
-        Ok(Certificates { acceptor, connector })
+        Ok(Self { acceptor, connector })
     }
 
-    fn server_config(&self, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, String> {
-        let builder = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?;
-        let rule = match self.auth_clients() {
-            // Sites have certificates, although clients need none.
-            TlsRule::No if self.cluster != TlsRule::No => TlsRule::Optional,
-            rule => rule,
-        };
-        let builder = match (rule, &self.ca_cert_file) {
-            (TlsRule::No, _) => builder.with_no_client_auth(),
-            (_, None) => {
-                return Err(
-                    "client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned()
-                );
-            }
-            (rule, Some(file)) => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(authorities(file)?, provider());
-                let verifier = if rule == TlsRule::Yes { verifier } else { verifier.allow_unauthenticated() };
-                builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(file, error))?)
-            }
-        };
-        let config = builder.with_single_cert(certificates(cert_file)?, private_key(key_file)?);
-        config.map_err(|error| unusable(cert_file, error))
+    /// Returns the acceptor of encrypted connections, if there is a certificate.
+    pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
+        self.acceptor.clone()
     }
 
-    /// Returns the times at which the files were changed.
-    fn times(&self) -> [Option<SystemTime>; 3] {
-        [&self.cert_file, &self.key_file, &self.ca_cert_file]
-            .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())
+    /// Returns the connector of encrypted links to other sites, if they are configured.
+    pub(crate) fn connector(&self) -> Option<TlsConnector> {
+        self.connector.clone()
     }
+}
+
+fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, String> {
+    let builder = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?;
+    let rule = match tls.auth_clients() {
+        // Sites have certificates, although clients need none.
+        TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
+        rule => rule,
+    };
+    let builder = match (rule, &tls.ca_cert_file) {
+        (TlsRule::No, _) => builder.with_no_client_auth(),
+        (_, None) => {
+            return Err("client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned());
+        }
+        (rule, Some(file)) => {
+            let verifier = WebPkiClientVerifier::builder_with_provider(authorities(file)?, provider());
+            let verifier = if rule == TlsRule::Yes { verifier } else { verifier.allow_unauthenticated() };
+            builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(file, error))?)
+        }
+    };
+    let config = builder.with_single_cert(certificates(cert_file)?, private_key(key_file)?);
+    config.map_err(|error| unusable(cert_file, error))
+}
+
+/// Returns the times at which the files were changed.
+pub(crate) fn modification_times(tls: &Tls) -> [Option<SystemTime>; 3] {
+    [&tls.cert_file, &tls.key_file, &tls.ca_cert_file]
+        .map(|file| std::fs::metadata(file.as_ref()?).ok()?.modified().ok())
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -278,35 +221,4 @@ impl ServerCertVerifier for AnyName {
 
 fn unusable(file: &Path, error: impl std::fmt::Display) -> String {
     format!("cannot use `{}`: {error}", file.display())
-}
-
-impl Server {
-    /// Reads the certificates again. If that fails, the former ones stay in use, and the operator is told.
-    pub(crate) fn reload_tls(&mut self) -> Result<(), &'static str> {
-        match self.config.tls.load() {
-            Ok(keys) => self.keys = keys,
-            Err(problem) => {
-                self.logger
-                    .log(Level::Warning, format!("TLS: {problem}; the previous certificate stays in use"));
-                return Err("Unable to update TLS configuration. Check server logs.");
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Reads the certificates again when their files change.
-pub(crate) async fn watch_files(server: Rc<Handle>) {
-    let mut seen = server.borrow().config.tls.times();
-    loop {
-        sleep(LOOK_EVERY).await;
-        let times = server.borrow().config.tls.times();
-        if times != seen {
-            seen = times;
-            // The operator knows the reason. The next file may complete the change.
-            if server.borrow_mut().reload_tls().is_ok() {
-                server.borrow().logger.log(Level::Notice, "TLS: the certificates were reloaded");
-            }
-        }
-    }
 }

@@ -5,62 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use tokio::sync::mpsc::UnboundedSender;
+use quipu_site::Message;
 
 use crate::clock::steady;
-use crate::server::{Client, Server};
-
-/// A message to a client that is not a reply.
-#[derive(Clone, Debug)]
-pub(crate) enum Push {
-    Published {
-        /// The pattern that matched the channel, if any.
-        pattern: Option<Rc<[u8]>>,
-        channel: Rc<[u8]>,
-        payload: Rc<[u8]>,
-    },
-    /// An encoded line of `MONITOR`.
-    Line(Rc<[u8]>),
-    /// Copies of these keys, or of all, are out of date.
-    Stale {
-        keys: Option<Rc<[Vec<u8>]>>,
-        /// True if another client has read the keys.
-        is_redirected: bool,
-    },
-    /// The client that should receive messages about changed keys has left.
-    NoRedirect(u64),
-    /// No message: the client reads slowly, and the rest of its replies must be sent.
-    Rest,
-}
-
-impl Push {
-    /// Returns the approximate size in memory, in bytes.
-    pub(crate) fn size(&self) -> usize {
-        match self {
-            Self::Published { channel, payload, .. } => 64 + channel.len() + payload.len(),
-            Self::Line(line) => 64 + line.len(),
-            Self::Stale { keys, .. } => {
-                64 + keys.iter().flat_map(|keys| &**keys).map(|key| 32 + key.len()).sum::<usize>()
-            }
-            Self::NoRedirect(_) => 64,
-            Self::Rest => 0,
-        }
-    }
-}
-
-/// The queue of messages to one client.
-#[derive(Clone)]
-pub(crate) struct Outbox {
-    pub(crate) client: Rc<Client>,
-    pub(crate) messages: UnboundedSender<Push>,
-}
-
-impl Outbox {
-    /// Sends a message. Returns false if the client reads too slowly. It is then disconnected, as in Redis.
-    pub(crate) fn send(&self, message: Push) -> bool {
-        self.client.queue_message(message.size()) && self.messages.send(message).is_ok()
-    }
-}
+use crate::net::signal::Signal;
+use crate::registry::client::Client;
+use crate::registry::push::{Outbox, Push};
 
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
@@ -117,7 +67,7 @@ impl Channels {
         self.publish_from(None, channel, payload)
     }
 
-    /// Does the same with a message that may have come from another site.
+    /// Sends a message, which may come from another site, to all subscribers of this one. Returns their number.
     pub(crate) fn publish_from(&self, source: Option<NodeName>, channel: &[u8], payload: &[u8]) -> usize {
         let (mut shared, mut receivers) = (None::<(Rc<[u8]>, Rc<[u8]>)>, 0);
         for (pattern, subscribers) in self.matching(channel) {
@@ -150,7 +100,7 @@ impl Channels {
     }
 
     /// Disconnects the subscribers of a channel, or of all, that have missed a message at a time of the steady clock.
-    pub(crate) fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
+    fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
         let cut = |subscriber: &Subscriber| {
             if subscriber.since <= time {
                 self.cut(subscriber);
@@ -159,6 +109,32 @@ impl Channels {
         match channel {
             Some(channel) => self.matching(channel).flat_map(|(_, subscribers)| subscribers).for_each(cut),
             None => self.everyone().for_each(cut),
+        }
+    }
+
+    /// Disconnects all subscribers, because messages on unknown channels may be lost.
+    pub(crate) fn disconnect_all(&self) {
+        self.count_dropped(u64::from(self.all().next().is_some()));
+        self.disconnect(None, steady());
+    }
+
+    /// Disconnects the subscribers that have missed a message, if a signal lists dropped messages.
+    pub(crate) fn disconnect_dropped(&self, signal: Option<Signal<'_>>) {
+        let Some(Signal::Dropped { channels, unlisted }) = signal else { return };
+        let now = steady();
+        for (channel, age) in channels {
+            self.disconnect(Some(channel), now.saturating_sub(age));
+        }
+        if let Some(age) = unlisted {
+            self.disconnect(None, now.saturating_sub(age));
+        }
+    }
+
+    /// Delivers a message of another server's feed.
+    pub(crate) fn receive_from_feed(&self, message: &[u8]) {
+        match Message::decode(message) {
+            Some(Message::Published { channel, payload }) => _ = self.publish(channel, payload),
+            _ => self.disconnect_dropped(Signal::decode(message)),
         }
     }
 
@@ -254,34 +230,44 @@ impl Subscriptions {
         (self.names.len(), self.patterns.len())
     }
 
-    pub(crate) const fn of_kind(&mut self, is_pattern: bool) -> &mut BTreeSet<Vec<u8>> {
+    const fn of_kind(&mut self, is_pattern: bool) -> &mut BTreeSet<Vec<u8>> {
         if is_pattern { &mut self.patterns } else { &mut self.names }
     }
 
-    pub(crate) fn add(&mut self, server: &mut Server, is_pattern: bool, name: &[u8], outbox: &Outbox) {
-        if self.of_kind(is_pattern).insert(name.to_vec()) {
+    /// Subscribes to a channel or pattern. Returns false if the client already was subscribed.
+    pub(crate) fn add(
+        &mut self,
+        channels: &mut Channels,
+        is_pattern: bool,
+        name: &[u8],
+        outbox: &Outbox,
+    ) -> bool {
+        let is_new = self.of_kind(is_pattern).insert(name.to_vec());
+        if is_new {
             self.bytes += subscription_size(name);
-            server.channels.subscribe(is_pattern, name, outbox);
-            server.note_subscribers(is_pattern, name, true);
+            channels.subscribe(is_pattern, name, outbox);
         }
+        is_new
     }
 
-    pub(crate) fn remove(&mut self, server: &mut Server, is_pattern: bool, name: &[u8], client: u64) {
-        if self.of_kind(is_pattern).remove(name) {
+    /// Unsubscribes from a channel or pattern. Returns false if the client was not subscribed.
+    pub(crate) fn remove(
+        &mut self,
+        channels: &mut Channels,
+        is_pattern: bool,
+        name: &[u8],
+        client: u64,
+    ) -> bool {
+        let was_there = self.of_kind(is_pattern).remove(name);
+        if was_there {
             self.bytes -= subscription_size(name);
-            server.channels.unsubscribe(is_pattern, name, client);
-            server.note_subscribers(is_pattern, name, false);
+            channels.unsubscribe(is_pattern, name, client);
         }
+        was_there
     }
 
-    /// Removes all subscriptions.
-    pub(crate) fn end(&mut self, server: &mut Server, client: u64) {
-        self.bytes = 0;
-        for is_pattern in [false, true] {
-            for name in std::mem::take(self.of_kind(is_pattern)) {
-                server.channels.unsubscribe(is_pattern, &name, client);
-                server.note_subscribers(is_pattern, &name, false);
-            }
-        }
+    /// Returns all channels, or all patterns.
+    pub(crate) fn list(&self, is_pattern: bool) -> Vec<Vec<u8>> {
+        if is_pattern { &self.patterns } else { &self.names }.iter().cloned().collect()
     }
 }

@@ -7,15 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use quipu_site::Message;
 use tokio::sync::Notify;
 
-use super::congestion::{FULL, MAX_QUEUE};
+use super::congestion::{FULL, MAX_QUEUE, Pressure};
 use super::missed::Missed;
 use crate::clock::steady;
-use crate::net::signal::Signal;
 use crate::pubsub::channels::Channels;
-use crate::server::Server;
 
 /// The approximate memory of a queued message without its bytes.
 const OVERHEAD: usize = 48;
@@ -86,6 +83,26 @@ impl Feed {
         self.wake.notify_one();
     }
 
+    /// Notes that the connection is down. Drops the messages if one is in flight, or a new connection `has_failed`.
+    pub(crate) fn interrupt(&self, has_failed: bool, channels: &Channels) {
+        self.is_stalled.set(true);
+        if has_failed || self.in_flight() > 0 {
+            while let Some(message) = self.acknowledge() {
+                self.note_dropped(&message, channels);
+            }
+        }
+    }
+
+    /// Notes that there is a connection.
+    pub(crate) fn resume(&self) {
+        self.is_stalled.set(false);
+    }
+
+    /// Returns the backpressure of this queue.
+    pub(crate) const fn pressure(&self) -> Pressure {
+        Pressure::of_queue(self.memory.get(), self.is_stalled.get())
+    }
+
     /// Returns the number of messages that are not acknowledged.
     pub(crate) fn len(&self) -> usize {
         self.messages.borrow().len()
@@ -129,46 +146,10 @@ impl Feed {
     }
 }
 
-impl Server {
-    pub(crate) fn feeds(&self) -> impl Iterator<Item = &Feed> {
-        std::iter::once(&*self.readers).chain(self.ranges.iter().flat_map(crate::cluster::Ranges::feeds))
-    }
-
-    /// Notes that the connection of a feed is down. Drops its messages if one is in flight, or a new connection `has_failed`.
-    pub(crate) fn interrupt_feed(&mut self, feed: &Feed, has_failed: bool) {
-        feed.is_stalled.set(true);
-        if has_failed || feed.in_flight() > 0 {
-            while let Some(message) = feed.acknowledge() {
-                feed.note_dropped(&message, &self.channels);
-            }
-        }
-        self.update_congestion();
-    }
-
-    /// Notes that a feed has a connection.
-    pub(crate) fn resume_feed(&mut self, feed: &Feed) {
-        feed.is_stalled.set(false);
-        self.update_congestion();
-    }
-
-    /// Delivers a message of another server's feed.
-    pub(crate) fn receive_from_feed(&self, message: &[u8]) {
-        match Message::decode(message) {
-            Some(Message::Published { channel, payload }) => _ = self.channels.publish(channel, payload),
-            _ => self.disconnect_dropped(message),
-        }
-    }
-
-    /// Disconnects subscribers, if the message lists channels on which another server has dropped messages.
-    pub(crate) fn disconnect_dropped(&self, message: &[u8]) {
-        if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
-            self.disconnect_missed(channels, unlisted);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use crate::net::signal::Signal;
+    use quipu_site::Message;
     use serde_bytes::Bytes;
 
     use super::*;

@@ -6,19 +6,15 @@
 use std::collections::BTreeSet;
 
 use quipu_site::{Outcome, Task};
-use quipu_store::{Command, Replies, Reply, play};
+use quipu_store::{CommandSpec, Database, Store, Ttl};
 
-use crate::server::Server;
+use super::channels::Channels;
 
 /// The classes that `A` stands for, in the order in which Redis lists them.
 const ALL: &str = "g$lshzxetd";
 
 /// All letters of the setting except `A`: classes, and the two forms of messages, `K` and `E`.
 const LETTERS: &str = "g$lshzxetdnKEm";
-
-/// The replies of `PEXPIRETIME` for a missing key, and for a key without an expiry.
-const MISSING: i64 = -2;
-const NEVER: i64 = -1;
 
 /// The setting `notify-keyspace-events`.
 #[derive(Debug, Default)]
@@ -37,6 +33,15 @@ impl Events {
             self.wanted = LETTERS.chars().filter(is_wanted).collect();
         }
         is_valid
+    }
+
+    #[inline]
+    pub(crate) const fn is_on(&self) -> bool {
+        !self.wanted.is_empty()
+    }
+
+    pub(crate) fn includes(&self, class: char) -> bool {
+        self.wanted.contains(class)
     }
 
     /// Returns the letters in the form that Redis shows.
@@ -62,26 +67,25 @@ struct KeyBefore {
     counts: (usize, usize),
 }
 
-impl Server {
-    /// Notes the state of the keys that a command may change, if events are wanted.
-    #[inline]
-    pub(crate) fn before(&mut self, command: &Command, args: &[&[u8]]) -> Option<Before> {
-        let is_wanted = command.writes && !self.events.wanted.is_empty();
-        if is_wanted { Some(self.state_before(command, args)) } else { None }
-    }
+/// Publishes the events of one store.
+pub(crate) struct Notifier<'a> {
+    pub(crate) events: &'a Events,
+    pub(crate) channels: &'a Channels,
+    pub(crate) store: &'a mut Store,
+}
 
-    fn state_before(&mut self, command: &Command, args: &[&[u8]]) -> Before {
-        // The command can replace a key that has just expired.
-        self.report_expired();
-        let names = command.keys_of(args).into_iter().map(|key| self.site.store.name_of(key).into_owned());
+impl Notifier<'_> {
+    /// Notes the state of the keys that a command may change.
+    pub(crate) fn before(&mut self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> Before {
+        let names = command.keys_of(args).into_iter().map(|key| database.name_of(key).into_owned());
         let mut names: Vec<_> = names.collect();
         let mut known = BTreeSet::new();
         names.retain(|name| known.insert(name.clone()));
         let key = |(position, name): (usize, Vec<u8>)| KeyBefore {
             event: command.event_of(&args[1..], position),
-            changes: self.site.store.watch(&name),
-            was_there: self.site.store.has(&name),
-            counts: self.site.store.stream_counts(&name),
+            changes: self.store.watches.watch(&name),
+            was_there: self.store.has(&name),
+            counts: self.store.stream_counts(&name),
             name,
         };
         let keeps_expiry = args.iter().skip(3).any(|arg| arg.eq_ignore_ascii_case(b"keepttl"));
@@ -96,22 +100,22 @@ impl Server {
     /// Publishes the events of a command that has run.
     pub(crate) fn report(&mut self, before: Before) {
         for KeyBefore { name, event, changes, was_there, counts } in before.keys {
-            let is_changed = self.site.store.changes_of(&name) != changes;
-            self.site.store.unwatch(&name);
+            let is_changed = self.store.watches.changes_of(&name) != changes;
+            self.store.watches.unwatch(&name);
             if !is_changed {
                 continue;
             }
-            let expiry = self.expiry_of(&name);
-            if !was_there && expiry != MISSING {
+            let expiry = self.store.ttl(&name);
+            if !was_there && expiry != Ttl::Missing {
                 self.notify('n', "new", &name);
             }
             // A stored result that is empty only removes the key.
-            let own =
-                event.filter(|(_, event)| expiry != MISSING || !event.ends_with("store") && *event != "set");
+            let own = event
+                .filter(|(_, event)| expiry != Ttl::Missing || !event.ends_with("store") && *event != "set");
             if let Some((class, event)) = own {
                 self.notify(class, event, &name);
             }
-            let (entries, consumers) = self.site.store.stream_counts(&name);
+            let (entries, consumers) = self.store.stream_counts(&name);
             if entries <= counts.0 && matches!(own, Some((_, "xadd"))) {
                 self.notify('t', "xtrim", &name);
             }
@@ -120,10 +124,12 @@ impl Server {
             }
             match (own, expiry) {
                 (Some(('g', _)), _) => {}
-                (_, MISSING) if was_there => self.notify('g', "del", &name),
-                (None, NEVER) => self.notify('g', "persist", &name),
-                (None, 0..) => self.notify('g', "expire", &name),
-                (Some((_, "set")), 0..) if !before.keeps_expiry => self.notify('g', "expire", &name),
+                (_, Ttl::Missing) if was_there => self.notify('g', "del", &name),
+                (None, Ttl::Never) => self.notify('g', "persist", &name),
+                (None, Ttl::Until(_)) => self.notify('g', "expire", &name),
+                (Some((_, "set")), Ttl::Until(_)) if !before.keeps_expiry => {
+                    self.notify('g', "expire", &name)
+                }
                 _ => {}
             }
         }
@@ -132,62 +138,31 @@ impl Server {
     /// Publishes the events of a command that has waited for an element, and has taken one at this site.
     pub(crate) fn report_served(&mut self, task: &Task, outcome: &Outcome) {
         let Outcome::Reply(reply) = outcome else { return };
-        if self.events.wanted.is_empty() || self.site.may_forward() {
+        if self.events.wanted.is_empty() {
             return;
         }
         let args: Vec<&[u8]> = task.commands[0].iter().map(|arg| &arg[..]).collect();
-        let Some(command) = Command::find(&args) else { return };
-        let mut replies = Replies::default();
-        play(reply, &mut replies);
-        let keys = match replies.take().pop() {
-            // The reply begins with the key.
-            Some(Reply::Array(parts)) => parts.into_iter().take(1).map(|part| (0, part)).collect(),
-            Some(Reply::Bulk(_)) => {
-                vec![(1, Reply::Bulk(args[2].to_vec())), (0, Reply::Bulk(args[1].to_vec()))]
-            }
-            _ => Vec::new(),
+        let (Some(command), Ok(database)) = (CommandSpec::find(&args), self.store.database(task.database))
+        else {
+            return;
         };
-        for (position, key) in keys {
-            let (Reply::Bulk(key), Ok(())) = (key, self.site.store.select(task.database)) else { continue };
-            let name = self.site.store.name_of(&key).into_owned();
-            self.site.store.select_all();
+        for (position, key) in command.served_keys(&args, reply) {
+            let name = database.name_of(&key);
             if let Some((class, event)) = command.event_of(&args[1..], position) {
                 self.notify(class, event, &name);
             }
-            if !self.site.store.has(&name) {
+            if !self.store.has(&name) {
                 self.notify('g', "del", &name);
             }
         }
     }
 
-    /// Publishes the events of keys that have expired since the last call, and tells clients that cache them. Each site does so
-    /// for itself.
-    pub(crate) fn report_expired(&mut self) {
-        let now = self.site.store.now();
-        let since = std::mem::replace(&mut self.expired, now);
-        if now < since {
-            // The clock was set back, and expired keys have appeared again.
-            self.site.store.note_all_changed();
-        }
-        if self.events.wanted.contains('x') || self.tracking.is_on() {
-            for key in self.site.store.expired(since, now) {
-                self.site.store.note_expired(&key);
-                self.notify('x', "expired", &key);
-            }
-            self.tell_stale(None);
-        }
-    }
-
-    /// Publishes the event of a key that was removed because memory was full.
-    pub(crate) fn report_evicted(&mut self, name: &[u8]) {
-        self.notify('e', "evicted", name);
-    }
-
-    fn notify(&mut self, class: char, event: &str, name: &[u8]) {
+    /// Publishes an event about the key with this stored name.
+    pub(crate) fn notify(&self, class: char, event: &str, name: &[u8]) {
         if !self.events.wanted.contains(class) {
             return;
         }
-        let (database, key) = self.site.store.database_of(name);
+        let (database, key) = self.store.database_of(name);
         let is_wanted = |letter| self.events.wanted.contains(letter);
         if is_wanted('K') {
             self.channels
@@ -195,16 +170,6 @@ impl Server {
         }
         if is_wanted('E') {
             self.channels.publish(format!("__keyevent@{database}__:{event}").as_bytes(), key);
-        }
-    }
-
-    /// Returns the expiry of a key, [`NEVER`] or [`MISSING`].
-    fn expiry_of(&mut self, key: &[u8]) -> i64 {
-        let mut replies = Replies::default();
-        self.site.store.execute(&[b"PEXPIRETIME", key], &mut replies);
-        match replies.take().pop() {
-            Some(Reply::Integer(expiry)) => expiry,
-            _ => MISSING,
         }
     }
 }

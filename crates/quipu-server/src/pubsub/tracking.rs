@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use quipu_store::{Command, Stale};
+use quipu_store::{Stale, Store};
 
-use crate::pubsub::channels::Push;
+use crate::registry::Clients;
 use crate::registry::buffers::Buffer;
-use crate::server::Server;
+use crate::registry::client::Client;
+use crate::registry::push::Push;
 
 /// Maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;
@@ -23,7 +24,7 @@ const PREFIX_OVERHEAD: usize = 64;
 
 /// The clients that use tracking.
 pub(crate) struct Tracking {
-    pub(crate) clients: BTreeMap<u64, Mode>,
+    clients: BTreeMap<u64, Mode>,
     /// Maximum number of keys that are remembered.
     pub(crate) max: usize,
     /// The keys that have changed since the last commit, each with the client that changed it last. Only for clients that
@@ -79,7 +80,7 @@ impl Tracking {
     }
 
     /// Returns the clients that follow prefixes, with these.
-    pub(crate) fn prefixes(&self) -> impl Iterator<Item = (u64, &Mode, &BTreeSet<Vec<u8>>)> {
+    fn prefixes(&self) -> impl Iterator<Item = (u64, &Mode, &BTreeSet<Vec<u8>>)> {
         self.clients.iter().filter_map(|(client, mode)| match &mode.scope {
             Scope::Prefixes(prefixes) => Some((*client, mode, prefixes)),
             _ => None,
@@ -92,145 +93,145 @@ impl Tracking {
         let keys = keys.filter(|(_, author)| spared.is_none() || **author != spared);
         keys.map(|(key, _)| key.clone()).collect()
     }
-}
 
-impl Server {
-    /// Begins tracking for a client, or changes its options.
-    pub(crate) fn begin_tracking(&mut self, client: u64, mode: Mode) {
-        if let (Scope::Prefixes(prefixes), Some(client)) = (&mode.scope, self.clients.get(&client)) {
+    /// Returns the options of a client that uses tracking.
+    pub(crate) fn mode(&self, client: u64) -> Option<&Mode> {
+        self.clients.get(&client)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// Enables tracking for a client, changes its options, or disables it. Returns false if nothing has changed.
+    pub(crate) fn set_mode(&mut self, client: &Client, mode: Option<Mode>) -> bool {
+        let Some(mode) = mode else {
+            client.buffers.set(Buffer::Prefixes, 0);
+            let was_on = self.clients.remove(&client.id).is_some();
+            if !self.is_on() {
+                self.changed.clear();
+            }
+            return was_on;
+        };
+        if let Scope::Prefixes(prefixes) = &mode.scope {
             client
                 .buffers
                 .set(Buffer::Prefixes, prefixes.iter().map(|prefix| prefix.len() + PREFIX_OVERHEAD).sum());
         }
-        self.tracking.clients.insert(client, mode);
-        self.report_changes();
+        self.clients.insert(client.id, mode);
+        true
     }
 
-    /// Asks all shards for changed keys, with those that nobody has read if a client follows prefixes.
-    fn report_changes(&mut self) {
-        let all = self.tracking.prefixes().next().is_some();
-        self.shards_mut().for_each(|shard| shard.site.store.report_changes(all));
-    }
-
-    /// Ends tracking for a client.
-    pub(crate) fn end_tracking(&mut self, client: u64) {
-        if self.tracking.clients.remove(&client).is_none() {
-            return;
-        }
-        if let Some(client) = self.clients.get(&client) {
-            client.buffers.set(Buffer::Prefixes, 0);
-        }
-        if self.tracking.is_on() {
-            self.report_changes();
+    /// Asks a store for changed keys, with those that nobody has read if a client follows prefixes.
+    pub(crate) fn configure(&self, store: &mut Store) {
+        if self.is_on() {
+            store.tracking.report_changes(self.prefixes().next().is_some());
         } else {
-            self.shards_mut().for_each(|shard| shard.site.store.end_reports());
-            self.tracking.changed.clear();
+            store.tracking.end_reports();
         }
     }
 
-    /// Notes the keys that a client reads with a command.
-    pub(crate) fn note_reads(&mut self, client: u64, database: usize, command: &Command, args: &[&[u8]]) {
-        let Some(mode) = self.tracking.clients.get(&client) else { return };
-        let is_wanted = match mode.scope {
+    /// Notes the keys that a client reads.
+    pub(crate) fn note_reads(
+        &self,
+        store: &mut Store,
+        max_memory: u64,
+        client: u64,
+        database: usize,
+        keys: &[&[u8]],
+    ) {
+        let is_wanted = self.mode(client).is_some_and(|mode| match mode.scope {
             Scope::Read => true,
             Scope::OptIn => mode.has_choice,
             Scope::OptOut => !mode.has_choice,
             Scope::Prefixes(_) => false,
-        };
-        let store = &mut self.shard.site.store;
-        if !is_wanted || command.writes || store.select(database).is_err() {
-            return;
-        }
+        });
+        let (true, Ok(database)) = (is_wanted, store.database(database)) else { return };
         // 0 means no limit, as in Redis.
-        let max = if self.tracking.max == 0 { usize::MAX } else { self.tracking.max };
-        let max_bytes = match self.config.max_memory {
-            0 => MAX_BYTES,
-            max_memory => (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES),
-        };
-        for key in command.keys_of(args) {
-            let name = store.name_of(key).into_owned();
-            store.note_reader(&name, client, max, max_bytes);
-        }
-        store.select_all();
-    }
-
-    /// Ends the effect of `CLIENT CACHING`.
-    pub(crate) fn end_choice(&mut self, client: u64) {
-        if let Some(mode) = self.tracking.clients.get_mut(&client) {
-            mode.has_choice = false;
+        let max = if self.max == 0 { usize::MAX } else { self.max };
+        let max_bytes =
+            if max_memory == 0 { MAX_BYTES } else { (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES) };
+        for key in keys {
+            store.tracking.note_reader(&database.name_of(key), client, max, max_bytes);
         }
     }
 
-    /// Tells the clients which of their cached keys are out of date. `author` is the client that has made the latest changes.
+    /// Begins or ends the effect of `CLIENT CACHING`.
+    pub(crate) fn set_choice(&mut self, client: u64, has_choice: bool) {
+        if let Some(mode) = self.clients.get_mut(&client) {
+            mode.has_choice = has_choice;
+        }
+    }
+
+    /// Invalidates the keys that have changed in a store. `author` is the client that has made the latest changes.
     #[inline]
-    pub(crate) fn tell_stale(&mut self, author: Option<u64>) {
-        if self.tracking.is_on()
-            && let Some(stale) = self.site.store.take_stale()
+    pub(crate) fn invalidate(&mut self, store: &mut Store, clients: &Clients, author: Option<u64>) {
+        if self.is_on()
+            && let Some(stale) = store.tracking.take_stale()
         {
-            self.tell_readers(stale, author);
+            self.invalidate_stale(stale, store, clients, author);
         }
     }
 
-    /// Tells all clients that their cached keys are out of date, because this server hears no more about some keys.
-    pub(crate) fn tell_all_stale(&mut self) {
-        self.tell_readers(Stale { all: true, ..Stale::default() }, None);
+    /// Invalidates all keys for all clients.
+    pub(crate) fn invalidate_all(&mut self, clients: &Clients) {
+        self.changed.clear();
+        let ids: Vec<u64> = self.clients.keys().copied().collect();
+        for id in ids {
+            self.send(clients, id, None);
+        }
     }
 
-    fn tell_readers(&mut self, stale: Stale, author: Option<u64>) {
+    fn invalidate_stale(&mut self, stale: Stale, store: &Store, clients: &Clients, author: Option<u64>) {
         if stale.all {
-            self.tracking.changed.clear();
-            let clients: Vec<u64> = self.tracking.clients.keys().copied().collect();
-            for client in clients {
-                self.tell(client, None);
-            }
+            self.invalidate_all(clients);
         }
-        let has_prefixes = self.tracking.prefixes().next().is_some();
+        let has_prefixes = self.prefixes().next().is_some();
         for (name, readers) in stale.keys {
-            let key = self.site.store.database_of(&name).1.to_vec();
+            let key = store.database_of(&name).1.to_vec();
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
-                let mode = self.tracking.clients.get(&client);
+                let mode = self.clients.get(&client);
                 if mode.is_some_and(|mode| {
                     !(mode.scope.has_prefixes() || mode.skips_own && author == Some(client))
                 }) {
-                    self.tell(client, Some(Rc::clone(&keys)));
+                    self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }
             if has_prefixes {
-                self.tracking.changed.insert(key, author);
+                self.changed.insert(key, author);
             }
         }
     }
 
-    /// Tells the clients that follow prefixes which keys have changed since the last call.
-    pub(crate) fn tell_followers(&mut self) {
-        if self.tracking.changed.is_empty() {
+    /// Sends the keys that have changed since the last call to the clients that follow prefixes.
+    pub(crate) fn broadcast(&mut self, clients: &Clients) {
+        if self.changed.is_empty() {
             return;
         }
         let mut messages = Vec::new();
         // Most clients follow the same prefixes.
         let mut known = BTreeMap::new();
-        for (client, mode, prefixes) in self.tracking.prefixes() {
+        for (client, mode, prefixes) in self.prefixes() {
             let spared = mode.skips_own.then_some(client);
             for prefix in prefixes {
-                let keys = known
-                    .entry((prefix, spared))
-                    .or_insert_with(|| self.tracking.changed_under(prefix, spared));
+                let keys =
+                    known.entry((prefix, spared)).or_insert_with(|| self.changed_under(prefix, spared));
                 if !keys.is_empty() {
                     messages.push((client, Rc::clone(keys)));
                 }
             }
         }
         for (client, keys) in messages {
-            self.tell(client, Some(keys));
+            self.send(clients, client, Some(keys));
         }
-        self.tracking.changed.clear();
+        self.changed.clear();
     }
 
     /// Tells a client, or the one that it has named, that keys have changed. `None` stands for all keys.
-    fn tell(&mut self, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
-        let Some(mode) = self.tracking.clients.get_mut(&client) else { return };
-        let outbox = |client: u64| self.clients.get(&client)?.outbox();
+    fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
+        let Some(mode) = self.clients.get_mut(&client) else { return };
+        let outbox = |client: u64| clients.get(client)?.outbox();
         // A client that reads too slowly is disconnected.
         if let Some(outbox) = outbox(mode.redirect.unwrap_or(client)) {
             outbox.send(Push::Stale { keys, is_redirected: mode.redirect.is_some() });
@@ -239,4 +240,9 @@ impl Server {
             outbox.send(Push::NoRedirect(redirect));
         }
     }
+}
+
+/// Returns the client that receives the messages, 0 if it is the tracking one itself, or -1 without tracking.
+pub(crate) fn redirect(mode: Option<&Mode>) -> i64 {
+    mode.map_or(-1, |mode| i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX))
 }

@@ -3,17 +3,15 @@
 //! As in Redis, a client that exceeds a limit is disconnected. Unlike in Redis, 0 selects a default instead of no limit.
 
 use std::cell::Cell;
-use std::cmp::Reverse;
 use std::fmt;
 use std::rc::Rc;
 use std::str::FromStr;
 
 use tokio::task::yield_now;
 
+use super::client::Client;
 use crate::config::size;
-use crate::logging::Level;
-use crate::server::{Client, Server};
-use crate::status::memory::available_memory;
+use crate::metrics::process::available_memory;
 
 /// The default limit of one reply, in bytes. With `maxmemory`, it is twice that setting, within these bounds.
 const MIN_REPLY: u64 = 64 << 20;
@@ -22,8 +20,6 @@ const MAX_REPLY: u64 = 2 << 30;
 /// The default budget of all clients is at least this on a small machine, and at least that with a small `maxmemory`.
 const MIN_BUDGET: u64 = 256 << 20;
 const MIN_BUDGET_WITH_MAXMEMORY: u64 = 512 << 20;
-
-const OUTPUT_LIMIT: &str = "its output exceeds client-output-buffer-limit";
 
 /// The limits of one class of clients. 0 means none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,7 +137,7 @@ impl Budget {
     }
 
     /// Returns the limit of all buffers together.
-    fn limit(&self, max_memory: u64) -> u64 {
+    pub(super) fn limit(&self, max_memory: u64) -> u64 {
         let chosen = match self.max_total.get() {
             MaxTotal::Bytes(bytes) => bytes,
             MaxTotal::Percent(percent) => max_memory / 100 * percent,
@@ -215,6 +211,12 @@ impl Buffers {
         }
     }
 
+    /// Marks the client as evicted, or ends that once it has freed its memory.
+    pub(super) fn set_evicted(&self, is_evicted: bool) {
+        let was_evicted = self.is_evicted.replace(is_evicted);
+        self.budget.evicting.update(|count| count + usize::from(is_evicted) - usize::from(was_evicted));
+    }
+
     pub(crate) fn total(&self) -> usize {
         self.sizes.iter().map(Cell::get).sum()
     }
@@ -246,95 +248,36 @@ impl Client {
     }
 
     fn class_limit(&self) -> ClassLimit {
-        let (state, limits) = (self.state.get(), self.buffers.budget.limits.get());
-        if state.names + state.patterns > 0 { limits.pubsub } else { limits.normal }
+        let limits = self.buffers.budget.limits.get();
+        if self.is_subscriber() { limits.pubsub } else { limits.normal }
     }
 
-    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
-    fn charged(&self) -> u64 {
-        (self.buffers.total() + self.waiting.get().min(self.buffers.previous_messages.get())) as u64
-    }
-}
-
-impl Server {
-    /// Returns the maximum size of the replies that wait for a client.
-    pub(crate) fn reply_limit(&self, client: &Client) -> usize {
-        let max_memory = self.config.max_memory;
-        let limit = or(client.class_limit().hard, || {
+    /// Returns the maximum size of the replies that wait for the client.
+    pub(crate) fn reply_limit(&self, max_memory: u64) -> usize {
+        let limit = or(self.class_limit().hard, || {
             or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)
         });
-        let budget = if client.buffers.is_protected.get() { u64::MAX } else { self.budget.limit(max_memory) };
+        let budget =
+            if self.buffers.is_protected.get() { u64::MAX } else { self.buffers.budget.limit(max_memory) };
         usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
     }
 
-    /// Disconnects the largest clients if all together exceed the budget.
-    #[inline]
-    pub(crate) fn enforce_budget(&mut self) {
-        if self.budget.total() > self.budget.limit(self.config.max_memory) {
-            self.evict_clients();
-        }
+    /// Returns true if the output has exceeded the soft limit for too long. The caller repeats this once a second.
+    pub(super) fn check_soft_limit(&self) -> bool {
+        let ClassLimit { soft, seconds, .. } = self.class_limit();
+        let checks = &self.buffers.checks_over_soft_limit;
+        checks.set(if soft > 0 && self.output() as u64 >= soft { checks.get() + 1 } else { 0 });
+        checks.get() > seconds.saturating_add(1)
     }
 
-    /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
-    pub(crate) fn check_buffers(&mut self) {
-        let is_over = |client: &&Rc<Client>| {
-            let ClassLimit { soft, seconds, .. } = client.class_limit();
-            let output = client.output() as u64;
-            let checks = &client.buffers.checks_over_soft_limit;
-            checks.set(if soft > 0 && output >= soft { checks.get() + 1 } else { 0 });
-            checks.get() > seconds.saturating_add(1)
-        };
-        for client in self.clients.values().filter(is_over) {
-            client.is_over_output_limit.set(true);
-            client.killed.notify_one();
-        }
-        self.evict_clients();
-        self.clients.values().for_each(|client| client.buffers.previous_messages.set(client.waiting.get()));
+    /// Makes the queued messages count against the budget if they stay until the next check.
+    pub(super) fn age_messages(&self) {
+        self.buffers.previous_messages.set(self.waiting.get());
     }
 
-    #[cold]
-    fn evict_clients(&mut self) {
-        let limit = self.budget.limit(self.config.max_memory);
-        let evictable = || self.clients.values().filter(|client| !client.buffers.is_protected.get());
-        let mut total: u64 = evictable().map(|client| client.charged()).sum();
-        if total <= limit {
-            return;
-        }
-        let mut largest: Vec<_> = evictable().map(|client| (Reverse(client.charged()), client.id)).collect();
-        quipu_store::lean::sort(&mut largest);
-        for (Reverse(size), id) in largest {
-            if total <= limit {
-                break;
-            }
-            total -= size;
-            // The client frees its memory in its next turn, and must not count until then.
-            let Some(client) = self.clients.remove(&id) else { continue };
-            client.killed.notify_one();
-            client.buffers.is_evicted.set(true);
-            self.budget.evicting.update(|count| count + 1);
-            self.stats.evicted_clients += 1;
-            self.report_disconnect(&client, &format!("all clients exceed maxmemory-clients ({limit} bytes)"));
-        }
-    }
-
-    /// Removes a client whose connection has ended.
-    pub(crate) fn remove_client(&mut self, client: &Client) {
-        self.clients.remove(&client.id);
-        if client.buffers.is_evicted.take() {
-            self.budget.evicting.update(|count| count - 1);
-        }
-        if client.is_over_output_limit.get() {
-            self.stats.output_limit_disconnections += 1;
-            self.report_disconnect(client, OUTPUT_LIMIT);
-        } else {
-            self.logger.log(Level::Verbose, format!("client {} disconnected", client.id));
-        }
-    }
-
-    fn report_disconnect(&self, client: &Client, reason: &str) {
-        let Client { id, address, command, .. } = client;
-        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", command.get());
-        self.logger.log(Level::Warning, text);
+    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
+    pub(super) fn charged(&self) -> u64 {
+        (self.buffers.total() + self.waiting.get().min(self.buffers.previous_messages.get())) as u64
     }
 }
 

@@ -1,5 +1,200 @@
-//! TODO
+//! The registry of connected clients, and the ways to reach them from outside their own tasks.
+//!
+//! - `client.rs`: one client. `buffers.rs`: the limits on its memory. `pause.rs`: `CLIENT PAUSE`.
+//! - `outgoing.rs`: replies, which wait for the WAL. `push.rs`: messages that are not replies.
+//!
+//! Imports: `clock`, `config`, `logging`, `metrics`, `net`.
 
 pub(crate) mod buffers;
+pub(crate) mod client;
 pub(crate) mod outgoing;
 pub(crate) mod pause;
+pub(crate) mod push;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+
+use tokio::net::TcpStream;
+
+use crate::config::Config;
+use crate::logging::{Level, Logger};
+use buffers::{Budget, Buffers};
+use client::Client;
+
+/// All connected clients.
+pub(crate) struct Clients {
+    by_id: BTreeMap<u64, Rc<Client>>,
+    last_id: u64,
+    budget: Rc<Budget>,
+    counts: ClientCounts,
+    logger: Logger,
+}
+
+/// The numbers of connections since the start, or since `CONFIG RESETSTAT`.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ClientCounts {
+    pub(crate) received: u64,
+    pub(crate) rejected: u64,
+    /// Clients that were disconnected because of `maxmemory-clients`.
+    pub(crate) evicted: u64,
+    /// Clients that were disconnected because of `client-output-buffer-limit`.
+    pub(crate) over_output_limit: u64,
+}
+
+impl Clients {
+    pub(crate) fn new(logger: Logger) -> Self {
+        let budget = Rc::new(Budget::of_machine());
+        Self { by_id: BTreeMap::new(), last_id: 0, budget, counts: ClientCounts::default(), logger }
+    }
+
+    pub(crate) fn get(&self, id: u64) -> Option<&Rc<Client>> {
+        self.by_id.get(&id)
+    }
+
+    /// Returns all clients, the oldest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Rc<Client>> + Clone {
+        self.by_id.values()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Returns the id of the newest client.
+    pub(crate) const fn last_id(&self) -> u64 {
+        self.last_id
+    }
+
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    pub(crate) const fn counts(&self) -> ClientCounts {
+        self.counts
+    }
+
+    pub(crate) fn reset_counts(&mut self) {
+        self.counts = ClientCounts::default();
+    }
+
+    /// Registers a client of a user at the time `now`. Returns the error reply if there are too many clients.
+    pub(crate) fn admit(
+        &mut self,
+        config: &Config,
+        socket: &TcpStream,
+        address: SocketAddr,
+        user: &str,
+        now: u64,
+    ) -> Result<Rc<Client>, &'static str> {
+        self.counts.received += 1;
+        self.check_room(config, address.ip()).inspect_err(|_| self.counts.rejected += 1)?;
+        self.last_id += 1;
+        let client = Rc::new(Client {
+            id: self.last_id,
+            address: address.to_string(),
+            ip: Some(address.ip()),
+            local: socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string()),
+            since: now,
+            user: user.to_owned().into(),
+            heard: now.into(),
+            buffers: Buffers::new(&self.budget),
+            ..Client::default()
+        });
+        self.logger.log(Level::Verbose, format!("client {} connected from {address}", client.id));
+        self.by_id.insert(client.id, Rc::clone(&client));
+        Ok(client)
+    }
+
+    fn check_room(&self, config: &Config, ip: IpAddr) -> Result<(), &'static str> {
+        let max = config.max_clients_per_address;
+        if self.len() >= config.max_clients {
+            Err("ERR max number of clients reached")
+        } else if max > 0 && self.iter().filter(|client| client.ip == Some(ip)).count() >= max {
+            Err("ERR max number of clients from this address reached")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Removes a client at once. Its connection ends in its next turn.
+    pub(crate) fn kill(&mut self, id: u64) -> Option<Rc<Client>> {
+        self.by_id.remove(&id).inspect(|client| client.killed.notify_one())
+    }
+
+    /// Removes a client whose connection has ended.
+    pub(crate) fn remove(&mut self, client: &Client) {
+        self.by_id.remove(&client.id);
+        client.buffers.set_evicted(false);
+        if client.is_over_output_limit.get() {
+            self.counts.over_output_limit += 1;
+            self.log_disconnect(client, "its output exceeds client-output-buffer-limit");
+        } else {
+            self.logger.log(Level::Verbose, format!("client {} disconnected", client.id));
+        }
+    }
+
+    /// Returns the maximum size of the replies to a client without subscriptions or options.
+    pub(crate) fn ordinary_reply_limit(&self, max_memory: u64) -> usize {
+        Client { buffers: Buffers::new(&self.budget), ..Client::default() }.reply_limit(max_memory)
+    }
+
+    /// Disconnects the largest clients if all together exceed the budget.
+    #[inline]
+    pub(crate) fn enforce_budget(&mut self, max_memory: u64) {
+        if self.budget.total() > self.budget.limit(max_memory) {
+            self.evict(max_memory);
+        }
+    }
+
+    /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
+    pub(crate) fn check_buffers(&mut self, max_memory: u64) {
+        for client in self.iter().filter(|client| client.check_soft_limit()) {
+            client.is_over_output_limit.set(true);
+            client.killed.notify_one();
+        }
+        self.evict(max_memory);
+        self.iter().for_each(|client| client.age_messages());
+    }
+
+    /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
+    pub(crate) fn close_idle(&self, timeout: u32, is_monitor: &dyn Fn(u64) -> bool) {
+        for client in self.iter() {
+            let Some(seconds) = client.idle_seconds.get() else { continue };
+            client.idle_seconds.set(Some(seconds.saturating_add(1)));
+            if timeout > 0 && seconds >= timeout && !client.is_subscriber() && !is_monitor(client.id) {
+                client.killed.notify_one();
+            }
+        }
+    }
+
+    #[cold]
+    fn evict(&mut self, max_memory: u64) {
+        let limit = self.budget.limit(max_memory);
+        let evictable = self.iter().filter(|client| !client.buffers.is_protected.get());
+        let mut total: u64 = evictable.clone().map(|client| client.charged()).sum();
+        if total <= limit {
+            return;
+        }
+        let mut largest: Vec<_> = evictable.map(|client| (Reverse(client.charged()), client.id)).collect();
+        quipu_store::ordered::sort(&mut largest);
+        for (Reverse(size), id) in largest {
+            if total <= limit {
+                break;
+            }
+            total -= size;
+            // The client frees its memory in its next turn, and must not count until then.
+            let Some(client) = self.kill(id) else { continue };
+            client.buffers.set_evicted(true);
+            self.counts.evicted += 1;
+            self.log_disconnect(&client, &format!("all clients exceed maxmemory-clients ({limit} bytes)"));
+        }
+    }
+
+    fn log_disconnect(&self, client: &Client, reason: &str) {
+        let Client { id, address, command, .. } = client;
+        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", command.get());
+        self.logger.log(Level::Warning, text);
+    }
+}

@@ -7,14 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;
 
-use quipu_site::Wal;
 use tokio::sync::Notify;
 
-use crate::config::Fsync;
+use super::client::Client;
+use super::push::{Outbox, Push};
 use crate::net::stream::WriteEnd;
-use crate::pubsub::channels::{Outbox, Push};
 use crate::registry::buffers::Buffer;
-use crate::server::Server;
 
 /// Maximum room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
 const ROOM: usize = 16 << 10;
@@ -37,14 +35,17 @@ pub(crate) struct Outgoing {
     outbox: Outbox,
 }
 
-/// Replies that wait for the log.
-pub(crate) struct Held {
+/// The replies that wait for the WAL of one shard.
+#[derive(Default)]
+pub(crate) struct HeldReplies(Vec<Held>);
+
+struct Held {
     outgoing: Rc<Outgoing>,
-    /// The end of the log after the commit that followed the commands. Unknown until that commit.
+    /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
     position: Option<u64>,
-    /// The client's changes are in the log before this position.
+    /// The client's changes are in the WAL before this position.
     wrote: u64,
-    /// A result for the client may be in the log before this position, although its command made no later frame.
+    /// A result for the client may be in the WAL before this position, although its command made no later frame.
     decided: u64,
 }
 
@@ -52,6 +53,10 @@ impl Outgoing {
     pub(crate) fn new(socket: WriteEnd, outbox: Outbox) -> Self {
         let (bytes, holds) = (RefCell::default(), Cell::default());
         Self { socket, bytes, sent: Cell::new(0), holds, released: Notify::new(), outbox }
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.outbox.client
     }
 
     /// Returns the socket, for a connection that turns out to be a link.
@@ -146,61 +151,30 @@ impl Outgoing {
     }
 }
 
-impl Server {
-    /// Sends replies once everything that they depend on is durable: on disk with `--fsync always`, otherwise handed to
-    /// the operating system, which keeps it if the process is killed. With `--fsync always`, replies to reads wait as
-    /// well, because they can show changes of other clients. `--fsync log` does the same with the log that all sites share. A sale from a stock is always on disk before the reply.
-    pub(crate) fn reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) {
-        if !self.hold_reply(outgoing, wrote) {
-            outgoing.release();
-        }
+impl HeldReplies {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    /// Makes replies wait for the log of the entered shard. Returns false if they need not.
-    pub(crate) fn hold_reply(&mut self, outgoing: &Rc<Outgoing>, wrote: u64) -> bool {
-        let client = &outgoing.outbox.client;
-        let decided = client.decided.get().filter(|(range, _)| *range == self.shard.range);
-        if decided.is_some() {
-            client.decided.set(None);
-        }
-        let decided = decided.map_or(0, |(_, end)| end);
-        let must_wait =
-            matches!(self.config.fsync, Fsync::Always | Fsync::Log) || wrote > self.wal.disk().written();
-        if must_wait {
-            outgoing.hold();
-            self.held.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
-            self.changed.notify_one();
-        }
-        must_wait
+    /// Makes a client's replies wait for the next commit.
+    pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: u64, decided: u64) {
+        outgoing.hold();
+        self.0.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
     }
 
-    /// Notes that everything before the log's end was committed, and sends the replies that waited for it.
-    pub(crate) fn release_committed(&mut self) {
-        let end = self.wal.end();
-        let new = self.held.iter_mut().rev().take_while(|held| held.position.is_none());
+    /// Notes a commit, after which the WAL ends at `end`.
+    pub(crate) fn note_commit(&mut self, end: u64) {
+        let new = self.0.iter_mut().rev().take_while(|held| held.position.is_none());
         new.for_each(|held| held.position = Some(end));
-        self.release();
     }
 
-    /// Sends the replies that no longer have to wait. While the log cannot be written, only replies to writes wait.
-    pub(crate) fn release(&mut self) {
-        if self.held.is_empty() {
-            return;
-        }
-        let mut durable = self.wal.disk().durable();
-        if self.site.has_unsynced_escrow(&self.wal) {
-            durable.done = durable.done.min(self.wal.synced());
-        }
-        if self.config.fsync == Fsync::Log {
-            let known = self.site.known_to_shared_log();
-            durable.is_stuck |= known.is_none();
-            durable.done = durable.done.min(known.unwrap_or(0));
-        }
-        self.held.retain(|held| {
+    /// Sends the replies that depend on nothing after `durable`. If the WAL `is_stuck`, only replies to writes wait.
+    pub(crate) fn release(&mut self, durable: u64, is_stuck: bool) {
+        self.0.retain(|held| {
             let Some(position) = held.position else { return true };
             // A command that changed nothing has not made a frame.
-            let least = if held.wrote <= position { held.wrote } else { held.decided };
-            let is_due = durable.done >= position || durable.is_stuck && durable.done >= least;
+            let own = if held.wrote <= position { held.wrote } else { held.decided };
+            let is_due = durable >= position || is_stuck && durable >= own;
             if is_due {
                 held.outgoing.release();
             }

@@ -1,20 +1,16 @@
-//! The connections between sites. The site's machine decides what is sent; this module moves the bytes.
+//! The beginning and the end of a link between sites.
 //!
 //! A link begins on the port for clients, with a command that only sites send. Both ends prove that they know the
 //! cluster's secret without revealing it.
-//!
-//! - `state.rs`: a link, and what outlasts it. `traffic.rs`: its writer and its reader.
-//! - `queues.rs`: traffic classes and chunks. `chunks.rs`: their reassembly. `window.rs`: the bytes in flight. `signal.rs`: messages about
-//!   the link itself.
-//! - `publishing.rs`: backpressure on publishers. `missed.rs`: dropped messages.
 
 use std::error::Error;
 use std::io;
-use std::rc::Rc;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message, Reason};
+use quipu_site::Input;
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message};
 use quipu_store::{FrameError, Output};
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
@@ -24,32 +20,33 @@ use tokio::time::sleep;
 use tokio_rustls::rustls;
 
 use super::traffic::{WriteBatch, read_all, write_all};
-use crate::client::script;
+use super::tunnel;
 use crate::clock::instant;
 use crate::config::Config;
-use crate::net::framing::{SILENCE, frame, receive, send, with_timeout};
+use crate::config::network::{SharedLog, TlsRule};
+use crate::link::state::{HEARTBEAT_INTERVAL, Link};
+use crate::logging::{Level, Logger};
+use crate::net::framing::{SILENCE, frame, link_error, receive, send, with_timeout};
 use crate::net::hello::{COMMAND, proof};
 use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
-use crate::net::tls::{TlsRule, name_of};
-use crate::replication::shared_log::{self, SharedLog};
-use crate::shard::Handle;
-
-pub(crate) use crate::link::fuzzing::feed_signals;
-pub(crate) use crate::link::{EndedLink, Link};
-pub(crate) use crate::pubsub::congestion::Congestion;
-pub(crate) use crate::pubsub::feed::Feed;
+use crate::net::tls::name_of;
+use crate::pubsub::feed::Feed;
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved};
+use crate::shard::Shard;
+use crate::shard::global::Global;
+use crate::tasks::spawn;
 
 /// Longest message while the other end has not proved that it knows the secret, in bytes.
 const STRANGERS_LONGEST: usize = 16 << 10;
 
-/// Minimum time between two small batches. Under load, fewer and larger messages cost less.
-pub(crate) const PACE: Duration = Duration::from_millis(2);
+/// The time for which a stop waits for all links.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest time between two reports.
-pub(crate) const REPORT_EVERY: Duration = Duration::from_millis(100);
+/// The time for which a stop waits for a link without progress, in milliseconds.
+const IDLE_TIMEOUT: u64 = 500;
 
-/// The way of a link.
+/// The transport of a link.
 #[derive(Clone, Copy)]
 pub(crate) enum Transport {
     /// A connection between the sites, which may be encrypted.
@@ -82,13 +79,13 @@ impl Transport {
 
 /// Accepts the link of a site that has connected and sent `hello`.
 pub(crate) async fn accept(
-    server: Rc<Handle>,
+    shard: ShardHandle,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    way: Transport,
+    transport: Transport,
     hello: Vec<u8>,
 ) -> io::Result<()> {
-    let _connection = Rc::clone(&server.borrow().connections);
+    let _connection = shard.get()?.links.connection();
     let theirs = match read_hello(&hello) {
         Ok(theirs) => theirs,
         Err(error) => {
@@ -97,84 +94,80 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    if server.borrow().config.tls.cluster == TlsRule::Yes && !way.has_certificate() {
+    if shard.global().config.tls.cluster == TlsRule::Yes && !transport.has_certificate() {
         let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
-        server.borrow_mut().logger.link_state(&theirs.site, problem);
-        return Err(io::ErrorKind::PermissionDenied.into());
+        shard.get()?.logger.link_state(&theirs.site, problem);
+        return Err(ErrorKind::PermissionDenied.into());
     }
-    let binding = way.binding();
-    let secret = secret(&server, &theirs);
+    let binding = transport.binding();
+    let secret = secret(&shard, &theirs);
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
-    let ours = server.borrow_mut().site.hello(fastrand::u128(..), answer);
+    let ours = shard.get()?.site.hello(fastrand::u128(..), answer);
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
     let answer: ByteBuf = receive(&mut reader, STRANGERS_LONGEST).await?;
     // The other end receives no content unless it knows the secret.
     if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "a site without the cluster's secret"));
+        return Err(io::Error::new(ErrorKind::PermissionDenied, "a site without the cluster's secret"));
     }
-    run(&server, reader, writer, way, &theirs).await;
-    Ok(())
+    Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
-async fn dial(server: Rc<Handle>, address: &str) -> io::Result<()> {
-    let ours = server.borrow_mut().site.hello(fastrand::u128(..), Vec::new());
+async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
+    let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
     let on_log = SharedLog::parse(address);
-    if let Some((site, _)) = on_log.filter(|_| server.borrow().config.log.is_some()) {
-        let (reader, writer) = shared_log::dial(&server, site, ours.encode()).await?;
-        return greet(server, address, (reader, writer), Transport::Log, &ours).await;
+    if let Some((site, _)) = on_log.filter(|_| shard.global().config.log.is_some()) {
+        let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
+        return greet(shard, address, (reader, writer), Transport::Log, &ours).await;
     }
-    let (reader, mut writer) = connect(&server, on_log.map_or(address, |(_, direct)| direct)).await?;
+    let (reader, mut writer) = connect(shard.server(), on_log.map_or(address, |(_, direct)| direct)).await?;
     let mut command = Writer::default();
     command.array(2);
     command.bulk(COMMAND);
     command.bulk(&ours.encode());
     writer.write_all(&command.bytes).await?;
     writer.flush().await?;
-    let way = Transport::Socket(reader.session().copied());
-    greet(server, address, (reader, writer), way, &ours).await
+    let transport = Transport::Socket(reader.session().copied());
+    greet(shard, address, (reader, writer), transport, &ours).await
 }
 
 /// Exchanges proofs with a site that has received this one's first message, and stays linked until one end stops.
 async fn greet(
-    server: Rc<Handle>,
+    shard: ShardHandle,
     address: &str,
     (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-    way: Transport,
+    transport: Transport,
     ours: &Hello,
 ) -> io::Result<()> {
-    let _connection = Rc::clone(&server.borrow().connections);
-    let binding = way.binding();
+    let _connection = shard.get()?.links.connection();
+    let binding = transport.binding();
     let theirs: ByteBuf =
         receive(&mut reader, STRANGERS_LONGEST).await.map_err(|error| match error.kind() {
             // The other end checks this site's certificate after the handshake has ended here.
             _ if error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) => {
                 io::Error::other(format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"))
             }
-            io::ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
+            ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
             _ => error,
         })?;
     let theirs = read_hello(&theirs)?;
-    let secret = secret(&server, &theirs);
+    let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
         return Err(io::Error::new(
-            io::ErrorKind::PermissionDenied,
+            ErrorKind::PermissionDenied,
             "the site does not have the cluster's secret",
         ));
     }
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
-    server.borrow_mut().logger.forget(SharedLog::shown(address));
-    run(&server, reader, writer, way, &theirs).await;
-    Ok(())
+    shard.get()?.logger.forget(SharedLog::shown(address));
+    Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
 /// Connects to a site, with TLS if that is wanted. If it is optional, a site that has no TLS yet gets a plain connection.
-pub(crate) async fn connect(server: &Rc<Handle>, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
-    let (connector, rule) = {
-        let server = server.borrow();
-        (server.keys.connector.clone(), server.config.tls.cluster)
-    };
+pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
+    let connector = server.borrow().certificates.connector();
+    let rule = server.borrow().global.config.tls.cluster;
     let begin = async || {
         let socket = with_timeout(TcpStream::connect(address)).await?;
         socket.set_nodelay(true)?;
@@ -197,58 +190,51 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
 }
 
 /// Returns the cluster's secret as the other site reads it from a settings file.
-fn secret(server: &Rc<Handle>, theirs: &Hello) -> Option<String> {
-    let Config { secret, earlier, .. } = &server.borrow().config;
+fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
+    let Config { secret, earlier, .. } = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
     earlier.secret.clone().filter(|_| is_first_release).or_else(|| secret.clone())
 }
 
 /// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.
 async fn run(
-    server: &Rc<Handle>,
+    shard: &ShardHandle,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
-    way: Transport,
+    transport: Transport,
     theirs: &Hello,
-) {
-    let (name, begin) = (NodeName::new(&theirs.site), instant());
-    let mut linked = server.borrow_mut().site.link(theirs);
-    if linked.is_err() && matches!(way, Transport::Log) {
-        // The link of an earlier process that was killed ends with the next report to it.
-        sleep(3 * REPORT_EVERY).await;
-        linked = server.borrow_mut().site.link(theirs);
+) -> Result<(), ShardMoved> {
+    let name = NodeName::new(&theirs.site);
+    let begin = instant();
+    let mut linked = shard.get()?.site.link(theirs);
+    if linked.is_err() && matches!(transport, Transport::Log) {
+        // The link of an earlier process that was killed ends with the next heartbeat to it.
+        sleep(3 * HEARTBEAT_INTERVAL).await;
+        linked = shard.get()?.site.link(theirs);
     }
     let mut batch = WriteBatch::default();
     let result = match linked {
-        Ok(false) => return,
+        Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake = server.borrow_mut().add_link(name, theirs.formats.1, way.is_encrypted());
+            let wake = shard.with(|shard, global| {
+                shard.links.add(name, theirs.formats.1, transport.is_encrypted(), &global.channels)
+            })?;
             let result = tokio::select! {
-                result = write_all(server, &mut writer, (name, &wake), &mut batch) => result,
-                result = read_all(server, &mut reader, name) => result,
+                result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
+                result = read_all(shard, &mut reader, name) => result,
             };
-            server.borrow_mut().remove_link(name);
+            shard.with(|shard, global| {
+                shard.links.remove(name, &global.channels);
+                shard.update_congestion(global);
+                shard.step(global, Input::Unlinked(name));
+            })?;
             result
         }
-        Err(reason) => Err(error(reason)),
+        Err(reason) => Err(link_error(reason)),
     };
-    let Err(error) = result else { return };
-    {
-        let mut server = server.borrow_mut();
-        if begin.elapsed() > SILENCE
-            || [IN_SYNC, CLOCKS_DIFFER].iter().any(|state| server.logger.is(name.as_str(), state))
-        {
-            server.logger.forget(name.as_str());
-        }
-        // If the other site has only stopped, the next attempt to connect finds the reason.
-        if !matches!(
-            error.kind(),
-            io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
-        ) {
-            server.logger.link_state(name.as_str(), &error.to_string());
-        }
-    }
-    if error.kind() == io::ErrorKind::InvalidInput {
+    let Err(error) = result else { return Ok(()) };
+    log_end(&mut shard.get()?.logger, name.as_str(), begin.elapsed(), &error);
+    if error.kind() == ErrorKind::InvalidInput {
         // The reason can get lost if the connection is closed before the other end has read it.
         let farewell = async {
             let problem = Message::Problem(&error.to_string()).encode();
@@ -257,38 +243,63 @@ async fn run(
             writer.shutdown().await?;
             copy(&mut reader, &mut sink()).await
         };
-        // The reason was reported here, whether or not it arrives there.
+        // The reason was logged here, whether or not it arrives there.
         let _ = with_timeout(farewell).await;
     }
+    Ok(())
 }
 
-/// Returns the reason as an error. The kind says whether the other site must know it.
-pub(crate) fn error(reason: Reason) -> io::Error {
-    let kind = if reason.is_for_both { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
-    io::Error::new(kind, reason.text)
-}
-
-pub(crate) fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "a damaged message")
-}
-
-/// Waits until no script is paused: the store must not change before its end.
-pub(crate) async fn wait_for_script(server: &Rc<Handle>) {
-    while server.borrow().has_script() {
-        sleep(script::PAUSE).await;
+/// Logs the error with which the link to a site has ended after some time.
+fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
+    if time > SILENCE || logger.is(site, IN_SYNC) || logger.is(site, CLOCKS_DIFFER) {
+        logger.forget(site);
+    }
+    // If the other site has only stopped, the next attempt to connect finds the reason.
+    if !matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
+    {
+        logger.link_state(site, &error.to_string());
     }
 }
 
-/// Connects to the sites that the machine asks for.
-pub(crate) async fn dial_all(server: Rc<Handle>, mut addresses: mpsc::UnboundedReceiver<String>) {
+/// Connects to the sites that a shard asks for.
+pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedReceiver<String>) {
     while let Some(address) = addresses.recv().await {
-        let server = Rc::clone(&server);
-        tokio::task::spawn_local(async move {
-            if let Err(error) = dial(Rc::clone(&server), &address).await
-                && !server.borrow().awaits_link(&address, &error)
+        let shard = shard.clone();
+        spawn(async move {
+            let Err(error) = dial(shard.clone(), &address).await else { return };
+            let is_tunnel = shard.global().config.log.is_some() && SharedLog::parse(&address).is_some();
+            if let Ok(mut shard) = shard.get()
+                && !(is_tunnel && is_expected(&shard, &error))
             {
-                server.borrow_mut().logger.link_state(SharedLog::shown(&address), &error.to_string());
+                shard.logger.link_state(SharedLog::shown(&address), &error.to_string());
             }
         });
     }
+}
+
+/// Returns true if the error of a link through the shared log need not be logged: the log cannot be reached, which has its own
+/// message, the other site may not have noticed yet that it can, or the next attempt finds the reason.
+fn is_expected(shard: &Shard, error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe)
+        || !shard.nats().is_some_and(|session| session.is_settled())
+}
+
+/// Tells the linked sites that this one stops, after the published messages that still wait. Returns once they have acknowledged
+/// that, or after a timeout.
+pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
+    shard.get()?.links.all_mut().for_each(Link::announce_stop);
+    let mut is_drained = |shard: &Shard, global: &Global| {
+        !shard.links.all().any(|link| link.is_draining(IDLE_TIMEOUT))
+            && !shard.feeds(global).any(Feed::is_draining)
+    };
+    shard.poll_until(CLOSE_TIMEOUT, &mut is_drained).await;
+    let shard = shard.get()?;
+    for (name, count) in shard.links.iter().map(|(name, link)| (name, link.undelivered())) {
+        if count > 0 {
+            shard
+                .logger
+                .log(Level::Warning, format!("the stop drops up to {count} published messages for {name}"));
+        }
+    }
+    Ok(())
 }

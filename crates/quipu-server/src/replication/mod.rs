@@ -1,4 +1,10 @@
-//! TODO
+//! The tasks that connect a shard to other sites and servers. The site decides what is sent; these tasks move the bytes.
+//!
+//! - `handshake.rs`: the beginning and the end of a link. `traffic.rs`: its writer and its reader.
+//! - `shared_log.rs`: frames through NATS. `tunnel.rs`: links through NATS. `read_replicas.rs`: published messages for read replicas.
+//! - `discovery.rs`, `relay.rs`: the other servers of a sharded cluster, and published messages for them.
+//!
+//! Imports: `clock`, `cluster`, `config`, `link`, `logging`, `nats`, `net`, `pubsub`, `server`, `shard`, `status`, `tasks`.
 
 pub(crate) mod discovery;
 pub(crate) mod handshake;

@@ -8,16 +8,14 @@ use std::rc::Rc;
 
 use async_nats::{Client, StatusCode, Subscriber};
 use futures_util::StreamExt;
-use quipu_site::Message;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use super::shared_log::NatsSession;
 use crate::clock::steady;
-use crate::nats::error::{Error, FailureKind, failed};
+use crate::nats::NatsSession;
+use crate::nats::error::{FailureKind, NatsError, failed};
 use crate::net::framing::frame;
-use crate::server::Server;
-use crate::shard::Handle;
+use crate::server::handle::ShardHandle;
 
 /// The first format whose releases know batches. Earlier ones get each message on its own.
 const BATCHES: u8 = 6;
@@ -51,32 +49,6 @@ struct PublishedBatch<'a> {
     bytes: &'a Bytes,
 }
 
-impl Server {
-    /// Publishes a message of a client at all servers that only read the log.
-    pub(crate) fn publish_to_readers(&self, channel: &[u8], payload: &[u8]) {
-        if !self.site.only_reads() {
-            let message = Message::Published { channel: Bytes::new(channel), payload: Bytes::new(payload) };
-            self.readers.push(message.encode().into(), &self.channels);
-        }
-    }
-
-    /// Passes on a message that a forwarded command has published. The linked sites have it already.
-    pub(crate) fn send_to_readers(&mut self, message: Vec<u8>) {
-        if self.ranges.is_some() {
-            self.relay_to_unlinked(&message.into());
-        } else {
-            self.readers.push(message.into(), &self.channels);
-        }
-        self.update_congestion();
-    }
-
-    /// Disconnects all subscribers, because messages on unknown channels may be lost.
-    fn miss_unknown(&self) {
-        self.channels.count_dropped(u64::from(self.channels.all().next().is_some()));
-        self.channels.disconnect(None, steady());
-    }
-}
-
 /// The sending end of a session.
 struct BatchSender<'a> {
     session: &'a NatsSession,
@@ -91,8 +63,9 @@ struct BatchSender<'a> {
 }
 
 /// Sends published messages to the servers that only read.
-pub(crate) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
-    let (feed, site) = (Rc::clone(&server.borrow().readers), server.borrow().site.name());
+pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+    let feed = Rc::clone(shard.get()?.read_replicas());
+    let site = shard.get()?.site.name();
     let (subject, inbox) = (subject(&session), session.engine.client.new_inbox());
     let replies = session.engine.client.subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
     let mut sender = BatchSender {
@@ -104,16 +77,18 @@ pub(crate) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) ->
         limit: MIN_BATCH,
         min_round_trip: u64::MAX,
     };
-    server.borrow_mut().resume_feed(&feed);
+    feed.resume();
     loop {
+        shard.with(|shard, global| shard.update_congestion(global))?;
         feed.ready().await;
         let (messages, waiting) = (feed.take(sender.limit), feed.len());
-        let is_heard = if server.borrow().site.store.format() >= BATCHES {
+        let format = shard.get()?.site.store.format();
+        let is_heard = if format >= BATCHES {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
             let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client.max_payload();
             for message in messages.iter().filter(|message| !fits(message)) {
-                feed.note_dropped(message, &server.borrow().channels);
+                feed.note_dropped(message, &shard.global().channels);
             }
             sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
         };
@@ -122,13 +97,12 @@ pub(crate) async fn publish_all(server: Rc<Handle>, session: Rc<NatsSession>) ->
         for _ in 0..if is_heard { messages.len() } else { waiting } {
             feed.acknowledge();
         }
-        server.borrow_mut().update_congestion();
     }
 }
 
 impl BatchSender<'_> {
     /// Returns false if no read replica listens.
-    async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, Error> {
+    async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, NatsError> {
         let content = messages.iter().try_fold(Vec::new(), |content, message| frame(content, message));
         let (content, mut sent) = (content.map_err(failed(FAILED))?, 0);
         while let Some(part) = content[sent..].chunks(self.limit).next() {
@@ -144,7 +118,7 @@ impl BatchSender<'_> {
     }
 
     /// Publishes messages, and adapts the size of a batch to their time. Returns false if no read replica listens.
-    async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, Error> {
+    async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let (engine, begin) = (&self.session.engine, steady());
         let size: usize = messages.iter().map(Vec::len).sum();
         let is_heard = engine.traffic.wait(self.confirm(&engine.client, messages)).await?;
@@ -160,7 +134,7 @@ impl BatchSender<'_> {
     }
 
     /// NATS handles the messages of a connection in order, so one to this site's inbox confirms all earlier ones.
-    async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, Error> {
+    async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let (count, mut unheard) = (messages.len(), 0);
         for message in messages {
             let sent = client.publish_with_reply(self.subject.clone(), self.inbox.clone(), message.into());
@@ -173,7 +147,7 @@ impl BatchSender<'_> {
             }
             unheard += 1;
         }
-        Err(Error::new(FAILED).of_kind(FailureKind::Transient))
+        Err(NatsError::new(FAILED).of_kind(FailureKind::Transient))
     }
 }
 
@@ -204,24 +178,25 @@ impl Publisher {
 }
 
 /// Delivers the published messages of other sites at a server that only reads. `was_down` is true if it may have missed some.
-pub(crate) async fn hear_all(
-    server: Rc<Handle>,
+pub(crate) async fn receive_all(
+    shard: ShardHandle,
     session: Rc<NatsSession>,
     was_down: bool,
-) -> Result<(), Error> {
+) -> Result<(), NatsError> {
     let mut messages = session.engine.client.subscribe(subject(&session)).await.map_err(failed(FAILED))?;
     if was_down {
-        server.borrow().miss_unknown();
+        shard.global().channels.disconnect_all();
     }
     let mut sources: BTreeMap<String, Publisher> = BTreeMap::new();
     while let Some(message) = messages.next().await {
-        let (server, now) = (server.borrow(), steady());
+        let channels = &shard.global().channels;
+        let now = steady();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
-            server.receive_from_feed(&message.payload);
+            channels.receive_from_feed(&message.payload);
             continue;
         };
         let Ok(batch) = postcard::from_bytes::<PublishedBatch<'_>>(batch) else {
-            server.miss_unknown();
+            channels.disconnect_all();
             continue;
         };
         let count = sources.len();
@@ -229,13 +204,13 @@ pub(crate) async fn hear_all(
         let has_timed_out = sources.len() < count;
         let (is_whole, content) = sources.entry(batch.site.to_owned()).or_default().add(&batch, now);
         if has_timed_out || !is_whole {
-            server.miss_unknown();
+            channels.disconnect_all();
         }
         let mut rest = &content[..];
         while let Some((length, more)) = rest.split_first_chunk()
             && let Some((message, more)) = more.split_at_checked(u32::from_le_bytes(*length) as usize)
         {
-            server.receive_from_feed(message);
+            channels.receive_from_feed(message);
             rest = more;
         }
     }

@@ -1,12 +1,11 @@
 //! Links through NATS: a stream of bytes between two sites, as messages with numbers.
 //!
-//! The frames of sites that use a shared log do not need links, but reports, requests to homes and published messages do.
+//! The frames of sites that use a shared log do not need links, but heartbeats, requests to homes and published messages do.
 //!
 //! Each message asks for a reply, which never comes. But if the other process has ended, NATS answers at once that nobody listens.
 
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
 
 use async_nats::{Client, Subject, Subscriber};
 use futures_util::StreamExt;
@@ -15,17 +14,12 @@ use quipu_site::{Input, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
-use super::shared_log::NatsSession;
-use crate::nats::engine::token;
-use crate::nats::error::{Error, failed};
+use crate::nats::error::{NatsError, failed};
+use crate::nats::{NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
 use crate::replication::handshake::{self, Transport};
-use crate::server::Server;
-use crate::shard::Handle;
+use crate::server::handle::ShardHandle;
 use crate::tasks::spawn;
-
-/// Longest time for the last messages of a site that stops.
-pub(crate) const HURRY: Duration = Duration::from_millis(500);
 
 /// Maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
@@ -37,11 +31,11 @@ const CANNOT_LINK: &str = "cannot accept links";
 
 /// Connects to a site. Returns its answer's stream of bytes.
 pub(crate) async fn dial(
-    server: &Rc<Handle>,
+    shard: &ShardHandle,
     site: &str,
     hello: Vec<u8>,
 ) -> io::Result<(DuplexStream, DuplexStream)> {
-    let session = server.borrow().session.upgrade();
+    let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client.clone();
     let here = Subject::from(client.new_inbox());
@@ -49,7 +43,7 @@ pub(crate) async fn dial(
         with_timeout(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
     let mut headers = async_nats::HeaderMap::new();
     headers.insert(REPLY_TO, here.as_str());
-    let subject = format!("{}.dial.{}", session.engine.name, token(site));
+    let subject = session.dial_subject(site);
     let answer = async {
         let answer = client.request_with_headers(subject, headers, hello.into()).await;
         answer.map_err(|_| io::Error::other("the site is not connected to the shared log"))
@@ -59,26 +53,13 @@ pub(crate) async fn dial(
     Ok(begin(session, messages, [here, there.into()]))
 }
 
-impl Server {
-    /// Asks a site for a missing value, without a link.
-    pub(crate) fn ask_site(&self, site: NodeName, question: Vec<u8>) {
-        let Some(session) = self.session.upgrade() else { return };
-        let subject = format!("{}.dial.{}", session.engine.name, token(site.as_str()));
-        // A lost question is repeated.
-        spawn(
-            async move { _ = timeout(HURRY, session.engine.client.publish(subject, question.into())).await },
-        );
-    }
-}
-
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
-pub(crate) async fn accept_all(server: Rc<Handle>, session: Rc<NatsSession>) -> Result<(), Error> {
+pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let client = session.engine.client.clone();
-    let me = server.borrow().site.name();
-    let subject = format!("{}.dial.{}", session.engine.name, token(me.as_str()));
+    let subject = session.dial_subject(shard.get()?.site.name().as_str());
     let mut calls = client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
     while let Some(call) = calls.next().await {
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
@@ -86,9 +67,9 @@ pub(crate) async fn accept_all(server: Rc<Handle>, session: Rc<NatsSession>) -> 
             // A server that only reads lacks a value. It gets that through the log.
             // It asks again if a script is running.
             if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
-                && !server.borrow().has_script()
+                && !shard.global().has_script()
             {
-                server.borrow_mut().step(Input::Received(NodeName::new(""), &call.payload));
+                shard.step(Input::Received(NodeName::new(""), &call.payload)).await?;
             }
             continue;
         };
@@ -96,28 +77,10 @@ pub(crate) async fn accept_all(server: Rc<Handle>, session: Rc<NatsSession>) -> 
         let messages = client.subscribe(here.clone()).await.map_err(failed(CANNOT_LINK))?;
         client.publish(reply, here.to_string().into()).await.map_err(failed(CANNOT_LINK))?;
         let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
-        let (server, hello) = (Rc::clone(&server), call.payload.to_vec());
-        spawn(async move {
-            // The other end reports the problem.
-            let _ = handshake::accept(server, reader, writer, Transport::Log, hello).await;
-        });
+        // The other end logs a problem.
+        spawn(handshake::accept(shard.clone(), reader, writer, Transport::Log, call.payload.to_vec()));
     }
     Ok(())
-}
-
-/// Ends all links, so that the other sites notice at once that this one stops.
-pub(crate) async fn leave(server: &Handle) {
-    let Some(session) = server.borrow().session.upgrade() else { return };
-    let links = session.links.take();
-    let farewell = async {
-        for there in links {
-            session.engine.client.publish(there, Vec::new().into()).await.ok()?;
-        }
-        session.engine.client.flush().await.ok()
-    };
-    // Otherwise silence ends the links.
-    let _ = timeout(HURRY, farewell).await;
-    session.finish();
 }
 
 /// Begins to move the bytes of a link between two subjects.
@@ -126,7 +89,7 @@ fn begin(
     messages: Subscriber,
     [here, there]: [Subject; 2],
 ) -> (DuplexStream, DuplexStream) {
-    session.links.borrow_mut().push(there.clone());
+    session.add_tunnel(there.clone());
     let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MAX_MESSAGE));
     spawn(async move {
         let client = session.engine.client.clone();
@@ -136,8 +99,8 @@ fn begin(
             () = session.ended() => {}
         }
         // An empty message ends the link. If it is lost, silence does.
-        let _ = timeout(HURRY, client.publish(there.clone(), Vec::new().into())).await;
-        session.links.borrow_mut().retain(|other| *other != there);
+        let _ = timeout(SHORT_TIMEOUT, client.publish(there.clone(), Vec::new().into())).await;
+        session.remove_tunnel(&there);
     });
     (incoming, outgoing)
 }
@@ -162,7 +125,7 @@ async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::
         let Some(message) = messages.next().await else { break };
         match message.payload.split_first_chunk() {
             Some((head, bytes)) if u32::from_le_bytes(*head) == number => {
-                timeout(HURRY, writer.write_all(bytes)).await??;
+                timeout(SHORT_TIMEOUT, writer.write_all(bytes)).await??;
             }
             _ => break,
         }

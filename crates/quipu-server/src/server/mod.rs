@@ -1,457 +1,236 @@
-//! The state that all connections of a server share, and its operations.
+//! The server: its shards, and everything that they and its clients share. Only one thread uses it.
+//!
+//! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
+//! - `users.rs`: the users in the store, and their permissions. `replicated.rs`: the users and functions of all ranges.
+//!
+//! Imports: `acl`, `clock`, `cluster`, `config`, `logging`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `shard`,
+//! `slots`, `tasks`.
 
+pub(crate) mod handle;
 pub(crate) mod replicated;
+pub(crate) mod shards;
+pub(crate) mod users;
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::rc::Rc;
 
-use quipu_site::{Effect, Input, READERS, Refusal, Site, SnapshotStep, Wal};
-use quipu_store::{Command, RESERVED};
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
-use tokio::sync::mpsc::UnboundedSender;
 
-use crate::StartError;
-use crate::acl::Acl;
-use crate::client::commands::SlowLog;
-use crate::client::script::Running;
-use crate::clock::{self, now};
+use crate::acl::{Acl, Catalog, DEFAULT};
+use crate::clock;
 use crate::cluster::Ranges;
-use crate::config::Config;
+use crate::config::Tunables;
 use crate::logging::Level;
 use crate::metrics::command_stats::CommandStats;
-use crate::metrics::counters::Stats;
-use crate::metrics::latency::Latency;
-use crate::migration::{Following, Migration};
+use crate::metrics::slow_log::SlowLog;
+use crate::migration::state::MAX_RELEASED;
 use crate::net::tls::Certificates;
-use crate::pubsub::channels::{Channels, Outbox, Push};
-use crate::pubsub::keyspace_events::Events;
-use crate::pubsub::tracking::Tracking;
-use crate::registry::buffers::{Budget, Buffers};
-use crate::registry::pause::Pause;
-use crate::replication::handshake::Congestion;
-use crate::shard::Shard;
-use crate::storage::compaction::Chore;
-use crate::storage::wal::FileWal;
+use crate::pubsub::congestion::Pressure;
+use crate::pubsub::monitor::Monitors;
+use crate::pubsub::tracking::{Mode, redirect};
+use crate::registry::buffers::Buffer;
+use crate::registry::client::{Block, Client, ClientState};
+use crate::shard::global::Global;
+use replicated::Merged;
+use shards::Shards;
 
-/// The state that all connections share. Only one thread uses it.
+/// The state of a running server.
 pub(crate) struct Server {
-    /// The shard that commands use now.
-    pub(crate) shard: Box<Shard>,
-    /// Those of other ranges.
-    pub(crate) others: Vec<Box<Shard>>,
-    /// The ranges of all shards, in the order in which this server has got them.
-    pub(crate) order: Vec<u16>,
-    pub(crate) config: Config,
-    pub(crate) port: u16,
-    /// The ranges over which the keys are spread, if they are.
+    pub(crate) shards: Shards,
+    pub(crate) global: Global,
+    pub(crate) tunables: Tunables,
+    /// The servers over which the keys are sharded, if they are.
     pub(crate) ranges: Option<Ranges>,
     pub(crate) acl: Acl,
-    pub(crate) keys: Certificates,
-    /// True if the port answers scrapers on other machines.
-    pub(crate) has_open_metrics: bool,
-    pub(crate) channels: Channels,
-    pub(crate) congestion: Congestion,
-    pub(crate) clients: BTreeMap<u64, Rc<Client>>,
-    pub(crate) budget: Rc<Budget>,
-    /// The settings `timeout` and `tcp-keepalive`, in seconds. 0 turns them off.
-    pub(crate) idle_timeout: u32,
-    pub(crate) tcp_keepalive: u16,
-    /// The setting `http-timeout`, in seconds.
-    pub(crate) http_timeout: u32,
-    /// The setting `proto-max-bulk-len`, in bytes.
-    pub(crate) max_bulk: usize,
-    /// The id of the newest client.
-    pub(crate) last_client: u64,
-    /// Clients that use `MONITOR`.
-    pub(crate) monitors: Vec<Outbox>,
+    pub(crate) certificates: Certificates,
+    pub(crate) monitors: Monitors,
     pub(crate) slow: SlowLog,
-    pub(crate) events: Events,
-    pub(crate) tracking: Tracking,
-    /// The script that is paused, so that other clients are served.
-    pub(crate) script: Option<Running>,
-    /// Time for which commands wait for a script before they are refused, in milliseconds.
-    pub(crate) timeout: u64,
-    pub(crate) pause: Option<Pause>,
-    /// The names of the settings that clients have changed.
-    pub(crate) changed_settings: BTreeSet<String>,
-    /// Changed settings that have no effect.
-    pub(crate) tuning: BTreeMap<String, String>,
-    pub(crate) stats: Stats,
-    pub(crate) usage: CommandStats,
-    pub(crate) latency: Latency,
-    /// The memory that was allocated before the content was read.
-    pub(crate) startup: u64,
+    pub(crate) command_stats: CommandStats,
+    pub(crate) startup: Startup,
     /// Ends the server.
     pub(crate) stop: Rc<Notify>,
-    /// The Redis that this site follows.
-    pub(crate) following: Option<Following>,
-    pub(crate) migration: Migration,
-    /// The host and port of a site that accepts writes, if this one only reads.
-    pub(crate) upstream: (String, u16),
+    merged: Merged,
 }
 
-/// A connected client, as other connections see it.
-#[derive(Default)]
-pub(crate) struct Client {
-    pub(crate) id: u64,
-    pub(crate) address: String,
-    pub(crate) ip: Option<IpAddr>,
-    /// The server's end of the connection.
-    pub(crate) local: String,
-    pub(crate) since: u64,
-    pub(crate) name: RefCell<Vec<u8>>,
-    pub(crate) user: RefCell<String>,
-    pub(crate) library: RefCell<String>,
-    pub(crate) library_version: RefCell<String>,
-    /// The time of the last input.
-    pub(crate) heard: Cell<u64>,
-    /// A second, and the number of commands in it, if that is limited.
-    pub(crate) pace: Cell<(u64, u64)>,
-    /// The last command.
-    pub(crate) command: Cell<&'static str>,
-    /// Bytes of input that are not executed yet.
-    pub(crate) input: Cell<usize>,
-    /// Bytes of messages that are not sent yet.
-    pub(crate) waiting: Cell<usize>,
-    pub(crate) buffers: Buffers,
-    /// True after `CLIENT NO-TOUCH ON`.
-    pub(crate) is_no_touch: Cell<bool>,
-    /// True if the client is disconnected because of `client-output-buffer-limit`.
-    pub(crate) is_over_output_limit: Cell<bool>,
-    /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
-    pub(crate) idle_seconds: Cell<Option<u32>>,
-    /// The queue of messages to the client, once it is served.
-    pub(crate) messages: OnceCell<UnboundedSender<Push>>,
-    pub(crate) state: Cell<ClientState>,
-    pub(crate) block: Cell<Block>,
-    /// The range and the end of its log when the latest result arrived, until the reply is handed over.
-    pub(crate) decided: Cell<Option<(u16, u64)>>,
-    /// True if the next command waits for room in a queue of published messages.
-    pub(crate) is_throttled: Cell<bool>,
-    /// Wakes the client if `CLIENT UNBLOCK` has changed `block`, or there is an element for it.
-    pub(crate) unblocked: Notify,
-    /// Ends the connection.
-    pub(crate) killed: Notify,
-}
-
-impl Client {
-    /// Returns the queue of messages to the client, if it is served.
-    pub(crate) fn outbox(self: &Rc<Self>) -> Option<Outbox> {
-        Some(Outbox { client: Rc::clone(self), messages: self.messages.get()?.clone() })
-    }
-}
-
-/// The state of a session, for `CLIENT LIST`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ClientState {
-    /// Channels and patterns that the client is subscribed to.
-    pub(crate) names: usize,
-    pub(crate) patterns: usize,
-    /// Commands in its transaction, if one is open.
-    pub(crate) queued: Option<usize>,
-    pub(crate) is_resp3: bool,
-    pub(crate) database: usize,
-}
-
-/// The state of a client whose command may wait, for `CLIENT UNBLOCK`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Block {
-    #[default]
-    None,
-    Waits,
-    /// The command replies as if its time were over.
-    TimedOut,
-    /// The command replies with an error.
-    Failed,
+/// The facts that the start of a server has established.
+#[derive(Clone, Copy)]
+pub(crate) struct Startup {
+    pub(crate) port: u16,
+    /// The memory that was allocated before the data was read, in bytes.
+    pub(crate) memory: u64,
+    /// True if the port answers scrapers on other machines.
+    pub(crate) has_open_metrics: bool,
 }
 
 impl Server {
-    pub(crate) fn new(config: Config, port: u16, shard: Shard) -> Self {
-        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, &config, port));
+    pub(crate) fn new(
+        mut global: Global,
+        shards: Shards,
+        catalog: &'static Catalog,
+        certificates: Certificates,
+        startup: Startup,
+    ) -> Self {
+        let Global { config, relay, .. } = &mut global;
+        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, relay));
         Self {
-            order: vec![shard.range],
-            shard: Box::new(shard),
-            others: Vec::new(),
-            config,
-            port,
+            shards,
+            global,
+            tunables: Tunables::default(),
             ranges,
-            acl: Acl::new(crate::client::commands::catalog()),
-            keys: Certificates::default(),
-            has_open_metrics: false,
-            channels: Channels::default(),
-            congestion: Congestion::default(),
-            clients: BTreeMap::new(),
-            budget: Rc::new(Budget::of_machine()),
-            idle_timeout: 0,
-            tcp_keepalive: 300,
-            http_timeout: 60,
-            max_bulk: crate::net::resp::ARGUMENT,
-            last_client: 0,
-            monitors: Vec::new(),
+            acl: Acl::new(catalog),
+            certificates,
+            monitors: Monitors::default(),
             slow: SlowLog::default(),
-            events: Events::default(),
-            tracking: Tracking::default(),
-            script: None,
-            timeout: 5000,
-            pause: None,
-            changed_settings: BTreeSet::new(),
-            tuning: BTreeMap::new(),
-            stats: Stats::default(),
-            usage: CommandStats::default(),
-            latency: Latency::default(),
-            startup: 0,
-            stop: Rc::new(Notify::new()),
-            following: None,
-            migration: Migration::default(),
-            upstream: (String::new(), 0),
+            command_stats: CommandStats::default(),
+            startup,
+            stop: Rc::default(),
+            merged: Vec::new(),
         }
     }
 
-    /// Appends the changes since the last commit to the log, and wakes the links.
-    pub(crate) fn commit(&mut self) {
-        if self.has_script() {
-            // All changes of a script are in one frame.
-            return;
-        }
-        let end = self.wal.end();
-        let shard = &mut *self.shard;
-        shard.site.commit(&mut shard.wal, now());
-        self.tell_stale(None);
-        self.tell_followers();
-        let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
-        self.watch("aof-write", |server| server.wal.write(is_urgent));
-        if self.site.has_unsynced_escrow(&self.wal) {
-            self.wal.disk().sync();
-        }
-        self.wake_links(end);
-        self.release_committed();
-        self.update_backlog();
-        self.free_lazily();
+    /// Returns the time of the first shard, in milliseconds since 1970.
+    pub(crate) fn now(&self) -> u64 {
+        self.shards.first().site.store.now()
     }
 
-    /// Passes an event to the site's machine, and carries out its effects. The next commit writes what it has appended to
-    /// the log.
-    pub(crate) fn step(&mut self, input: Input<'_>) {
-        let (is_message, end) = (matches!(input, Input::Received(..)), self.wal.end());
-        self.drive(|site, log, effects| site.step(input, log, now(), effects));
-        if is_message
-            && self.wal.end() != end
-            && let Some(following) = &self.following
-        {
-            following.progress.note_changes();
+    /// Does the periodic work of one shard. The first one also does that of the whole server.
+    pub(crate) fn tick(&mut self, range: u16) {
+        if range == self.shards.first().range() && !self.global.has_script() {
+            if self.acl.is_outdated(&self.shards.first().site.store) {
+                self.read_users();
+            }
+            self.tick_migration();
+            self.tick_clients();
+        }
+        if let Some(shard) = self.shards.get_mut(range) {
+            shard.tick(&mut self.global);
         }
     }
 
-    /// Lets the site's machine act, and carries out the effects.
-    pub(crate) fn drive(&mut self, act: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>)) {
-        let (end, mut effects) = (self.wal.end(), std::mem::take(&mut self.effects));
-        let shard = &mut *self.shard;
-        let removed = shard.site.store.lookups().removed;
-        act(&mut shard.site, &mut shard.wal, &mut effects);
-        self.count_removed(removed);
-        self.wake_links(end);
-        effects.drain(..).for_each(|effect| self.carry_out(effect));
-        self.effects = effects;
-        self.tell_stale(None);
-    }
-
-    /// Wakes the links if the log has grown since it ended at `end`.
-    fn wake_links(&self, end: u64) {
-        if self.wal.end() != end {
-            self.news.send_modify(|times| *times += 1);
+    fn tick_clients(&mut self) {
+        let global = &mut self.global;
+        global.pause.tick();
+        global.enforce_budget();
+        if global.stats.measure(clock::steady()) {
+            global.clients.check_buffers(global.config.max_memory);
+            global.clients.close_idle(self.tunables.idle_timeout, &|client| self.monitors.contains(client));
         }
     }
 
-    fn carry_out(&mut self, effect: Effect) {
-        match effect {
-            Effect::Send(name, message) => {
-                self.stats.sent_to_sites += message.len() as u64;
-                if self.site.only_reads() {
-                    return self.ask_site(name, message);
-                }
-                if name.as_str() == READERS {
-                    return self.send_to_readers(message);
-                }
-                self.send_to_site(name, message);
-            }
-            Effect::Unlink(name, reason) => {
-                if let Some(link) = self.links.get_mut(&name) {
-                    link.end = Some(reason);
-                }
-            }
-            Effect::Answer(number, outcome) => {
-                match self.blocked.get(&number).map(|(client, task)| (Rc::clone(client), task.clone())) {
-                    Some((client, task)) => {
-                        client.unblocked.notify_one();
-                        self.report_served(&task, &outcome);
-                    }
-                    None => self.news.send_modify(|times| *times += 1),
-                }
-                self.answers.insert(number, outcome);
-            }
-            // The receiver lives as long as the server.
-            Effect::Dial(address) => _ = self.dials.send(address),
-            Effect::SharedLog(ask) => _ = self.asks.send(ask),
-            Effect::Snapshot(SnapshotStep::Begin) => {
-                self.wal.disk().keep(Chore::BeginSnapshot);
-                self.changed.notify_one();
-            }
-            Effect::Snapshot(SnapshotStep::Part(part)) => self.wal.disk().keep(Chore::SnapshotPart(part)),
-            Effect::Snapshot(SnapshotStep::End(position)) => {
-                self.wal.disk().keep(Chore::EndSnapshot(position))
-            }
-            Effect::DropWalBefore(position) => self.wal.forget(position),
-            Effect::Confirmed => {
-                self.release();
-                self.confirmed.send_modify(|times| *times += 1);
-                self.free_frames();
-            }
-            Effect::Publish { channel, payload } => {
-                self.channels.publish(&channel, &payload);
-                self.miss_at_unlinked(&channel);
-            }
-            Effect::Subscribers(name, numbers) => {
-                if let Some(link) = self.links.get_mut(&name) {
-                    link.subscribers.learn(numbers);
-                }
-            }
-            Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
-        }
-    }
-
-    /// Returns the reason for which commands on keys are currently refused: all of them, those that write, or those that
-    /// grow the content.
-    #[expect(clippy::inline_always, reason = "each command passes here")]
-    #[inline(always)]
-    pub(crate) fn refusal(&self, writes: bool, grows: bool) -> Option<String> {
-        let refusal = self.site.refusal(grows);
-        let refuses_writes =
-            || self.wal.disk().has_problem() || self.lacks_shared_log() || self.site.only_reads();
-        if refusal.is_none() && !(writes && refuses_writes()) {
-            return None;
-        }
-        self.explain(refusal)
-    }
-
-    /// Does the same for a call, which may do less than others of its command.
-    #[cold]
-    pub(crate) fn refusal_of_call(&self, command: &Command, args: &[&[u8]]) -> Option<String> {
-        // A script fails at its first write.
-        let only_asks = command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
-        self.refusal(command.writes && !only_asks, command.grows && !only_asks)
-    }
-
-    #[cold]
-    fn explain(&self, refusal: Option<Refusal>) -> Option<String> {
-        match refusal {
-            Some(Refusal::Loading) => {
-                Some("LOADING this site is receiving a snapshot from its cluster".to_owned())
-            }
-            Some(Refusal::Full) => Some("OOM command not allowed when used memory > 'maxmemory'.".to_owned()),
-            None if self.site.only_reads() => {
-                Some("READONLY You can't write against a read only replica.".to_owned())
-            }
-            None if self.lacks_shared_log() => Some(
-                "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
-                    .to_owned(),
-            ),
-            None => {
-                let problem = self.wal.disk().problem()?;
-                Some(format!(
-                    "MISCONF the write-ahead log cannot be written ({problem}): writes are refused until it can"
-                ))
+    /// Releases some held TTLs in each shard unless a client replays commands, and watches the Redis that this site follows.
+    fn tick_migration(&mut self) {
+        let Global { migration, clients, config, .. } = &mut self.global;
+        let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
+        for shard in self.shards.iter_mut() {
+            if is_replaying {
+                // A snapshot from another site replaces the store.
+                shard.site.store.replay.begin();
+            } else if shard.refusal(config, true, false).is_none() {
+                shard.site.store.release_expiries(MAX_RELEASED);
             }
         }
-    }
-
-    /// Sets the store's clock, which stands still for a script.
-    pub(crate) fn set_time(&mut self) {
-        if !self.has_script() {
-            self.site.set_time(now());
+        let held = self.shards.ranges();
+        let first = self.shards.first_mut();
+        let directory = first.directory().to_owned();
+        if migration.tick(held, &directory, &mut first.logger) {
+            first.notify_progress();
         }
     }
 
-    /// Does the periodic work, every tenth of a second.
-    pub(crate) fn tick(&mut self) {
-        self.tend_links();
-        if self.has_script() {
-            return;
-        }
-        self.free_lazily();
-        self.is_current |= !self.site.is_loading() && self.site.known_to_shared_log().is_some();
-        if self.is_first() {
-            self.follow_users();
-            self.watch_following();
-            self.enforce_budget();
-            if self.stats.measure(clock::steady()) {
-                self.check_buffers();
-                self.close_idle_clients();
-            }
-        }
-        self.measure_memory();
-        self.limit_forwarded_replies();
-        self.tend_scripts();
-        let disk = self.wal.disk();
-        let problem = if disk.has_problem() { disk.problem() } else { None };
-        for warning in disk.take_warnings() {
-            self.logger.log(Level::Warning, warning);
-        }
-        self.logger.wal_problem(problem.as_deref());
-        // Keys that have just expired are reported before they are removed.
-        let is_connected = Rc::strong_count(&self.connections) > 1;
-        self.site.expect_link(is_connected);
-        self.set_time();
-        self.report_clock();
-        self.report_expired();
-        let disk = self.wal.disk();
-        if let Some(ended) = disk.ended().filter(|ended| self.last_snapshot != Some(*ended)) {
-            let size = disk
-                .last_snapshot()
-                .filter(|last_snapshot| *last_snapshot >= ended)
-                .map(|_| disk.snapshot_size());
-            self.last_snapshot = Some(ended);
-            self.step(Input::SnapshotSaved(ended, size));
-        }
-        self.step(Input::Tick);
-        self.commit();
-        self.watch_homes();
-        self.free_frames();
+    /// Registers a client. Returns the error reply if there are too many.
+    pub(crate) fn admit(
+        &mut self,
+        socket: &TcpStream,
+        address: SocketAddr,
+    ) -> Result<Rc<Client>, &'static str> {
+        let now = self.now();
+        self.global.clients.admit(&self.global.config, socket, address, DEFAULT, now)
     }
 
-    /// Returns the error of a disk that refuses the latest changes.
-    pub(crate) fn unsaved(&self) -> StartError {
-        let problem = self.wal.disk().problem().unwrap_or_default();
-        let mut keys = self.wal.unwritten_keys();
-        keys.remove(RESERVED);
-        StartError::Unsaved { problem, keys }
-    }
-
-    /// Removes some expired keys. Returns true if there may be more.
-    pub(crate) fn expire(&mut self) -> bool {
-        if self.has_script() {
-            return false;
+    /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
+    pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<Mode>) {
+        if self.global.tracking.set_mode(client, mode) {
+            self.shards.stores_mut().for_each(|store| self.global.tracking.configure(store));
         }
-        let has_more = self.watch("expire-cycle", |server| server.site.expire(now()));
-        self.commit();
-        has_more
     }
 
-    /// Saves the next part of a snapshot. Returns false if there is none, or enough of them wait for the disk.
-    pub(crate) fn save_snapshot(&mut self) -> bool {
-        if self.has_script() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
-            return false;
-        }
-        self.commit();
-        self.step(Input::SnapshotRoom);
-        true
+    /// Returns the error for keys that do not belong together, or not to this server.
+    pub(crate) fn misplaced<'a>(
+        &self,
+        client: &Client,
+        keys: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Option<String> {
+        self.ranges.as_ref()?.misplaced(client, keys, |range| self.shards.holds(range))
     }
 
-    /// Frees the frames in memory that all linked sites have. Others receive them from the log's files.
-    fn free_frames(&mut self) {
-        let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        let needed = linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX);
-        self.wal.free_frames(needed);
+    /// Removes a shard that no task uses any more.
+    pub(crate) fn remove_shard(&mut self, range: u16) {
+        self.shards.remove(range);
+        self.global.congestion.update(Some(range), Pressure::default());
+        self.global.tracking.invalidate_all(&self.global.clients);
+    }
+
+    /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
+    pub(crate) fn reload_certificates(&mut self) -> Result<(), &'static str> {
+        self.certificates = Certificates::load(&self.global.config.tls).map_err(|problem| {
+            self.global
+                .logger
+                .log(Level::Warning, format!("TLS: {problem}; the previous certificate stays in use"));
+            "Unable to update TLS configuration. Check server logs."
+        })?;
+        Ok(())
+    }
+
+    /// Logs a bug that a client's command has run into.
+    pub(crate) fn report_panic(&mut self, client: &Client) {
+        self.global.stats.panics += 1;
+        let Client { id, command, .. } = client;
+        let text = format!(
+            "client {id} is disconnected: `{}` panicked and may be incomplete; please report this bug",
+            command.get()
+        );
+        self.global.logger.log(Level::Warning, text);
+    }
+
+    /// Returns a line of `CLIENT LIST`. Values that this server does not measure are 0.
+    pub(crate) fn describe_client(&self, client: &Client) -> String {
+        let ClientState { names, patterns, queued, is_resp3, database } = client.state.get();
+        let mode = self.global.tracking.mode(client.id);
+        let seconds = |since: u64| self.now().saturating_sub(since) / 1000;
+        let flags = [
+            ('P', names + patterns > 0),
+            ('x', queued.is_some()),
+            ('b', client.block.get() != Block::None),
+            ('e', client.buffers.is_protected.get()),
+            ('T', client.is_no_touch.get()),
+            ('t', mode.is_some()),
+            ('R', mode.is_some_and(|mode| mode.is_broken)),
+            ('B', mode.is_some_and(|mode| mode.scope.has_prefixes())),
+        ];
+        let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
+        format!(
+            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
+         qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={} \
+         resp={} lib-name={} lib-ver={}\n",
+            client.id,
+            client.address,
+            client.local,
+            String::from_utf8_lossy(&client.name.borrow()),
+            seconds(client.since),
+            seconds(client.heard.get()),
+            if flags.is_empty() { "N" } else { &flags },
+            queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
+            client.input.get(),
+            client.buffers.get(Buffer::Transaction),
+            client.output(),
+            client.buffers.total() + client.waiting.get(),
+            client.command.get(),
+            client.user.borrow(),
+            redirect(mode),
+            if is_resp3 { 3 } else { 2 },
+            client.library.borrow(),
+            client.library_version.borrow(),
+        )
     }
 }

@@ -1,8 +1,9 @@
 //! The state that all ranges of a server share: users and functions. Of different ones, the latest change counts.
 
 use quipu_crdt::ReplicaId;
-use quipu_store::{RESERVED, Replies, Revisions};
+use quipu_store::{RESERVED, Revisions, Store};
 
+use crate::cluster::Ranges;
 use crate::server::Server;
 use crate::shard::Shard;
 
@@ -15,47 +16,54 @@ pub(crate) type Merged = Vec<(ReplicaId, u64, u8)>;
 impl Server {
     /// Gives the latest users and functions to all shards, if those of one have changed.
     pub(crate) fn merge_shared(&mut self) {
-        if self.has_script() || self.ranges.as_ref().is_none_or(|ranges| ranges.merged == self.shared_state())
-        {
+        let Some(giving) = self.ranges.as_ref().map(Ranges::giving) else { return };
+        if self.global.has_script() || self.merged == self.shared_state() {
             return;
         }
-        let (latest, giving) = (self.revisions(), self.ranges.as_ref().and_then(|ranges| ranges.giving));
-        for shard in self.shards_mut().filter(|shard| has_content(shard) && Some(shard.range) != giving) {
-            shard.site.store.apply_revisions(&latest);
-            shard.changed.notify_one();
+        let latest = self.revisions();
+        for shard in
+            self.shards.iter_mut().filter(|shard| has_content(shard) && Some(shard.range()) != giving)
+        {
+            quipu_store::apply_revisions(&mut shard.site.store, &latest);
+            shard.request_commit();
         }
         self.read_users();
-        let merged = self.shared_state();
-        if let Some(ranges) = self.ranges.as_mut().filter(|_| giving.is_none()) {
-            ranges.merged = merged;
+        if giving.is_none() {
+            self.merged = self.shared_state();
         }
     }
 
     /// Prepares a shard that has just got its content. It also gets what releases without revisions have stored.
     pub(crate) fn share_with(&mut self, range: u16) {
-        self.enter(self.first());
-        let (latest, node) = (self.revisions(), self.site.store.stream_node());
-        let fields = FIELDS.map(|prefix| self.site.store.reserved_fields(prefix)).concat();
-        if self.enter(range) {
-            self.site.store.set_stream_node(node);
+        let latest = self.revisions();
+        let first = &mut self.shards.first_mut().site.store;
+        let node = first.stream_node();
+        let fields = FIELDS.map(|prefix| first.reserved_fields(prefix)).concat();
+        if let Some(shard) = self.shards.get_mut(range) {
+            shard.site.store.set_stream_node(node);
             for (field, value) in fields.iter().filter(|(field, _)| !latest.has(field)) {
-                self.site.store.execute(&[b"HSET", RESERVED, field, value], &mut Replies::default());
+                shard.site.store.write_reserved(field, value);
             }
         }
         self.merge_shared();
     }
 
+    fn loaded_stores(&self) -> impl Iterator<Item = &Store> {
+        self.shards.iter().filter(|shard| has_content(shard)).map(|shard| &shard.site.store)
+    }
+
     fn revisions(&self) -> Revisions {
         let mut latest = Revisions::default();
-        self.shards().filter(|shard| has_content(shard)).for_each(|shard| latest.add(&shard.site.store));
+        self.loaded_stores().for_each(|store| latest.add(store));
         latest
     }
 
     fn shared_state(&self) -> Merged {
-        let stores = self.shards().filter(|shard| has_content(shard)).map(|shard| &shard.site.store);
-        let mut state: Merged =
-            stores.map(|store| (store.id(), store.changes_of(RESERVED), store.format())).collect();
-        quipu_store::lean::sort(&mut state);
+        let mut state: Merged = self
+            .loaded_stores()
+            .map(|store| (store.id(), store.watches.changes_of(RESERVED), store.format()))
+            .collect();
+        quipu_store::ordered::sort(&mut state);
         state
     }
 }

@@ -2,12 +2,13 @@
 //!
 //! A short command can make a large change, as `BITOP` and `COPY` do. Each change stays in memory until it is on disk.
 
-use std::time::Duration;
+use std::rc::Rc;
 
 use quipu_site::Wal;
+use quipu_store::Store;
+use tokio::sync::Notify;
 
-use crate::clock;
-use crate::server::Server;
+use crate::storage::wal::FileWal;
 
 /// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
 const MAX_UNCOMMITTED: usize = 2 << 20;
@@ -16,59 +17,50 @@ const MAX_UNCOMMITTED: usize = 2 << 20;
 const MIN_UNSYNCED: u64 = 16 << 20;
 const MAX_UNSYNCED: u64 = 64 << 20;
 
-/// Longest time for which a transaction or script waits for one sync.
-const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// The state of the writes that wait for a commit or for the disk.
+#[derive(Default)]
+pub(crate) struct Backpressure {
+    is_on: bool,
+    cleared: Rc<Notify>,
+}
 
-impl Server {
+impl Backpressure {
+    /// Returns true while writes must wait.
+    #[inline]
+    pub(crate) const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// Returns the notification that writes may continue.
+    pub(crate) fn cleared(&self) -> Rc<Notify> {
+        Rc::clone(&self.cleared)
+    }
+
     /// Notes a write. Further ones wait if the uncommitted changes are large.
     #[inline]
-    pub(crate) fn note_backlog(&self) {
-        if self.site.store.uncommitted_bytes() > MAX_UNCOMMITTED {
-            self.is_backlogged.set(true);
+    pub(crate) fn note_write(&mut self, store: &Store) {
+        if store.outbox.uncommitted_bytes() > MAX_UNCOMMITTED {
+            self.is_on = true;
         }
     }
 
     /// Decides whether writes may continue, after a commit or a sync.
-    pub(crate) fn update_backlog(&self) {
-        let is_unsynced = self.wal.end() - self.wal.synced().min(self.wal.end()) > self.max_unsynced();
+    pub(super) fn update(&mut self, store: &Store, wal: &FileWal, max_memory: u64) {
+        let is_unsynced = wal.end().saturating_sub(wal.synced()) > max_unsynced(max_memory);
         // A disk that fails makes the server refuse writes instead.
-        let waits_for_disk = is_unsynced && !self.wal.disk().has_problem();
+        let waits_for_disk = is_unsynced && !wal.disk().has_problem();
         if waits_for_disk {
-            self.wal.disk().sync_once();
+            wal.disk().sync_once();
         }
-        let is_backlogged = waits_for_disk || self.site.store.uncommitted_bytes() > MAX_UNCOMMITTED;
-        if self.is_backlogged.replace(is_backlogged) && !is_backlogged {
-            self.backlog_cleared.notify_waiters();
+        let is_on = waits_for_disk || store.outbox.uncommitted_bytes() > MAX_UNCOMMITTED;
+        if std::mem::replace(&mut self.is_on, is_on) && !is_on {
+            self.cleared.notify_waiters();
         }
     }
+}
 
-    /// Moves the complete frames of a large transaction or script to the disk. Its client cannot yield, so this blocks the thread.
-    #[inline]
-    pub(crate) fn spill(&mut self) {
-        if self.site.store.uncommitted_bytes() as u64 > self.max_unsynced() {
-            self.spill_frames();
-        }
-    }
-
-    #[cold]
-    fn spill_frames(&mut self) {
-        if self.wal.disk().has_problem() {
-            return;
-        }
-        let shard = &mut *self.shard;
-        for frame in shard.site.store.take_sealed() {
-            shard.wal.append(frame, clock::steady());
-        }
-        self.wal.write(true);
-        self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
-        self.wal.free_frames(0);
-        self.news.send_modify(|times| *times += 1);
-    }
-
-    fn max_unsynced(&self) -> u64 {
-        match self.config.max_memory {
-            0 => MAX_UNSYNCED,
-            max_memory => (max_memory / 4).clamp(MIN_UNSYNCED, MAX_UNSYNCED),
-        }
-    }
+/// Returns the size of the unsynced WAL from which writes wait, in bytes.
+#[inline]
+pub(super) fn max_unsynced(max_memory: u64) -> u64 {
+    if max_memory == 0 { MAX_UNSYNCED } else { (max_memory / 4).clamp(MIN_UNSYNCED, MAX_UNSYNCED) }
 }

@@ -11,14 +11,14 @@ use std::time::Duration;
 use quipu_site::{Input, Refusal};
 use quipu_store::Policy;
 use tokio::sync::Notify;
-use tokio::task::yield_now;
-use tokio::time::sleep;
 
+use super::Shard;
+use super::global::Global;
 use crate::clock;
+use crate::config::Config;
 use crate::logging::Level;
-use crate::server::Server;
-use crate::shard::Handle;
-use crate::status::memory::used_memory;
+use crate::metrics::process::allocated;
+use crate::pubsub::feed::Feed;
 
 /// Time after which clients get their turn.
 const SHARE: Duration = Duration::from_micros(500);
@@ -30,22 +30,15 @@ const SOME: usize = 16;
 
 /// The progress in making room.
 #[derive(Default)]
-pub(crate) struct Eviction {
+pub(super) struct Eviction {
     /// True while too much memory is used, and more will soon be free.
-    pub(crate) is_behind: bool,
+    is_behind: bool,
     /// Wakes the task that goes on.
     wake: Rc<Notify>,
     /// The time at which the operator was told that memory is full.
-    told: Option<u64>,
+    warned: Option<u64>,
     /// Other threads hold clones of this while they free large removed content.
     freeing: Arc<()>,
-}
-
-impl Eviction {
-    /// Lets the task look soon. A transaction that has changed the limit ends before.
-    pub(crate) fn look_soon(&self) {
-        self.wake.notify_one();
-    }
 }
 
 /// The result of removing keys.
@@ -58,45 +51,94 @@ enum Room {
     Full,
 }
 
-impl Server {
+impl Shard {
+    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without what the next keys will use, and
+    /// without changes on their way to the WAL and to other sites. Removing keys would not free these.
+    pub(crate) fn used_memory(&self, global: &Global) -> u64 {
+        let excluded =
+            self.site.store.keys.spare_memory() as u64 + self.link_memory(global) + self.wal_memory();
+        allocated(global.config.allocated).saturating_sub(excluded)
+    }
+
+    /// Returns the memory of the messages to and from other sites, in bytes.
+    pub(crate) fn link_memory(&self, global: &Global) -> u64 {
+        (self.links.memory() + self.feeds(global).map(Feed::memory).sum::<usize>()) as u64
+    }
+
+    /// Returns the memory of the changes on their way to the WAL, in bytes.
+    pub(crate) fn wal_memory(&self) -> u64 {
+        (self.site.store.outbox.unsent_memory() + self.wal.memory()) as u64
+    }
+
     /// Makes room for the next commands.
     #[inline]
-    pub(crate) fn make_room(&mut self) {
-        if self.config.max_memory > 0 && self.config.allocated.is_some() {
-            self.measure_memory();
+    pub(crate) fn make_room(&mut self, global: &mut Global) {
+        if global.config.max_memory > 0 && global.config.allocated.is_some() {
+            self.enforce_maxmemory(global);
         }
     }
 
     /// Removes keys if more memory is used than allowed. Refuses commands that need memory if none can be removed.
-    pub(crate) fn measure_memory(&mut self) {
-        self.stats.peak = self.stats.peak.max(used_memory(self));
-        if self.has_script() || self.site.is_loading() {
+    pub(crate) fn enforce_maxmemory(&mut self, global: &mut Global) {
+        global.stats.peak = global.stats.peak.max(self.used_memory(global));
+        if global.has_script() || self.site.is_loading() {
             return;
         }
         self.free_lazily();
-        // Another thread can end between the two looks, so their order matters.
-        let room = match (self.is_freeing(), self.is_over()) {
+        // Another thread can end between the two checks, so their order matters.
+        let room = match (self.is_freeing(), self.is_over(global)) {
             (_, false) => Room::Enough,
             (true, true) => Room::NotYet,
-            (false, true) => self.watch("eviction-cycle", Self::evict),
+            (false, true) => {
+                let begin = global.latency.begin();
+                let room = self.evict(global);
+                global.latency.end("eviction-cycle", begin, self.site.store.now());
+                room
+            }
         };
         self.eviction.is_behind = room == Room::NotYet;
         if self.eviction.is_behind {
-            self.eviction.look_soon();
+            self.eviction.wake.notify_one();
         }
         let is_full = room == Room::Full;
         if is_full != self.is_full() {
-            self.step(Input::Full(is_full));
-            self.report_full(is_full);
+            self.step(global, Input::Full(is_full));
+            self.warn_if_full(is_full);
         }
+    }
+
+    /// Returns true while too much memory is used, and more will soon be free.
+    #[inline]
+    pub(crate) const fn is_evicting(&self) -> bool {
+        self.eviction.is_behind
+    }
+
+    /// Returns the notification for the task that continues to evict.
+    pub(crate) const fn eviction_waker(&self) -> &Rc<Notify> {
+        &self.eviction.wake
     }
 
     /// Returns true if memory was full, and the commands since then have made room.
     #[cold]
-    pub(crate) fn has_new_room(&mut self) -> bool {
+    pub(crate) fn has_new_room(&mut self, global: &mut Global) -> bool {
         self.is_full() && {
-            self.measure_memory();
+            self.enforce_maxmemory(global);
             !self.is_full()
+        }
+    }
+
+    /// Returns true if this site evicts keys when its memory is full.
+    pub(crate) fn may_evict(&self, config: &Config) -> bool {
+        config.max_memory > 0 && self.site.store.eviction.policy().0 != Policy::None
+    }
+
+    /// Counts the keys that other sites have removed since the store's count was `before`, if that can be an eviction.
+    pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
+        let removed = self.site.store.lookups().removed.saturating_sub(before);
+        if removed > 0
+            && self.links.all().filter(|link| !link.may_evict()).count() + 1 < self.site.members().len()
+        {
+            global.migration.count_removed(removed);
         }
     }
 
@@ -104,40 +146,40 @@ impl Server {
         self.site.refusal(true) == Some(Refusal::Full)
     }
 
-    /// Tells the operator that commands are refused, at most once a minute.
-    fn report_full(&mut self, is_full: bool) {
+    /// Logs that commands are refused, at most once a minute.
+    fn warn_if_full(&mut self, is_full: bool) {
         let now = clock::steady();
-        if is_full && self.eviction.told.is_none_or(|told| told + MINUTE < now) {
-            self.eviction.told = Some(now);
+        if is_full && self.eviction.warned.is_none_or(|warned| warned + MINUTE < now) {
+            self.eviction.warned = Some(now);
             self.logger.log(Level::Warning, "memory is full: commands that need more memory are refused");
         }
     }
 
-    /// A server that only reads the log of the sites keeps what they have. The buffers of clients have their own limit: if they
-    /// counted here, one slow reader would evict keys at all sites.
-    fn is_over(&self) -> bool {
-        let max = if self.site.only_reads() { 0 } else { self.config.max_memory };
-        max > 0 && used_memory(self).saturating_sub(self.budget.total()) > max
+    /// Returns true if the limit is exceeded. A read replica keeps what the sites have. The buffers of clients have their own limit:
+    /// if they counted here, one slow reader would evict keys at all sites.
+    fn is_over(&self, global: &Global) -> bool {
+        let max = if self.site.only_reads() { 0 } else { global.config.max_memory };
+        max > 0 && self.used_memory(global).saturating_sub(global.clients.budget().total()) > max
     }
 
-    fn evict(&mut self) -> Room {
+    fn evict(&mut self, global: &Global) -> Room {
         // A snapshot needs its memory only for a while, and an evicted key is gone at all sites.
-        if self.site.store.policy().0 == Policy::None || self.site.is_receiving_snapshot() {
+        if self.site.store.eviction.policy().0 == Policy::None || self.site.is_receiving_snapshot() {
             return Room::Full;
         }
         if self.wal.disk().has_problem() {
-            // The log could not take the removals. Writes are refused for that reason.
+            // The WAL could not take the removals. Writes are refused for that reason.
             return Room::Enough;
         }
         // The commit writes the removals.
-        self.changed.notify_one();
+        self.request_commit();
         let begin = clock::instant();
-        while begin.elapsed() < SHARE && !self.holds_eviction() {
+        while begin.elapsed() < SHARE && !self.holds_eviction(global) {
             for _ in 0..SOME {
                 let Some(name) = self.site.store.evict() else { return Room::Full };
-                self.report_evicted(&name);
+                global.notifier(&mut self.site.store).notify('e', "evicted", &name);
                 self.free_lazily();
-                if !self.is_over() {
+                if !self.is_over(global) {
                     return Room::Enough;
                 }
             }
@@ -146,18 +188,18 @@ impl Server {
     }
 
     /// Returns true while keys stay, although too much memory is used: some is being freed, or clients are paused, as in Redis.
-    fn holds_eviction(&self) -> bool {
-        self.is_freeing() || self.pause.as_ref().is_some_and(|pause| !pause.is_over())
+    pub(crate) fn holds_eviction(&self, global: &Global) -> bool {
+        self.is_freeing() || global.pause.is_active()
     }
 
-    /// Returns true while other threads free large removed content.
+    /// Returns true while other threads free large removed values.
     pub(crate) fn is_freeing(&self) -> bool {
         Arc::strong_count(&self.eviction.freeing) > 1
     }
 
-    /// Frees large removed content in a thread of its own: millions of keys take seconds.
-    pub(crate) fn free_lazily(&mut self) {
-        let lazy_free = self.site.store.take_lazy_free();
+    /// Frees large removed values in a thread of its own: millions of keys take seconds.
+    pub(super) fn free_lazily(&mut self) {
+        let lazy_free = self.site.store.keys.take_lazy_free();
         if !lazy_free.is_empty() {
             let freeing = Arc::clone(&self.eviction.freeing);
             std::thread::spawn(move || {
@@ -165,19 +207,5 @@ impl Server {
                 drop(freeing);
             });
         }
-    }
-}
-
-/// Goes on making room between the turns of clients.
-pub(crate) async fn make_room(server: Rc<Handle>) {
-    let wake = Rc::clone(&server.borrow().eviction.wake);
-    loop {
-        wake.notified().await;
-        if server.borrow().holds_eviction() {
-            sleep(Duration::from_millis(2)).await;
-        } else {
-            yield_now().await;
-        }
-        server.borrow_mut().measure_memory();
     }
 }

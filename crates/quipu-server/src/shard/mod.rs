@@ -1,89 +1,88 @@
-//! Everything that belongs to one range of keys: its content and log, its links to other sites, and the clients that wait for either.
+//! A shard: the site of one range of keys, with its WAL, its links, and the clients that wait for either.
 //!
-//! Most servers have one shard with all keys. All commands use the shard that the server has entered.
+//! Most servers have one shard with all keys. Its methods receive the state that all shards have in common as [`Global`].
+//!
+//! - `commit.rs`: commits, the site's effects, the release of replies, and the periodic work. `backlog.rs`: backpressure from the disk.
+//! - `execute.rs`: running a command of the store. `script.rs`: the script that is paused. `requests.rs`: clients that wait for a home.
+//! - `publish.rs`: published messages for other servers. `eviction.rs`: `maxmemory`.
+//! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
+//!
+//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `storage`.
 
 pub(crate) mod backlog;
+pub(crate) mod commit;
 pub(crate) mod eviction;
+pub(crate) mod execute;
+pub(crate) mod global;
 pub(crate) mod home_health;
+pub(crate) mod publish;
 pub(crate) mod requests;
 pub(crate) mod saves;
+pub(crate) mod script;
 
-use std::cell::{Cell, Ref, RefCell, RefMut};
-use std::collections::BTreeMap;
 use std::fs::File;
-use std::ops::{Deref, DerefMut};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
-use quipu_crdt::NodeName;
-use quipu_site::{Effect, EngineRequest, Outcome, Site, Task};
-use quipu_store::{Lookups, lean};
+use quipu_site::{Effect, EngineRequest, Site, Wal};
+use quipu_store::RESERVED;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
 
+use crate::config::network::SharedLog;
+use crate::error::StartError;
+use crate::link::Links;
 use crate::logging::Logger;
-use crate::migration::Saves;
-use crate::registry::outgoing::Held;
-use crate::replication::handshake::{EndedLink, Link};
-use crate::replication::shared_log::NatsSession;
-use crate::server::{Client, Server};
-use crate::shard::eviction::Eviction;
-use crate::shard::home_health::HomeWatch;
-use crate::shard::requests::Queues;
+use crate::nats::NatsSession;
+use crate::pubsub::feed::Feed;
+use crate::registry::outgoing::HeldReplies;
 use crate::storage::wal::FileWal;
+use backlog::Backpressure;
+use eviction::Eviction;
+use home_health::HomeHealth;
+use requests::Requests;
+use saves::Saves;
 
+/// One range of keys, or all keys.
 pub(crate) struct Shard {
-    /// The number of the range, or 0 for all keys.
-    pub(crate) range: u16,
-    /// The data directory.
-    pub(crate) directory: PathBuf,
-    /// The lock that keeps other servers out of the directory.
-    _lock: File,
     /// The keyspace and its replication.
     pub(crate) site: Site,
     pub(crate) wal: FileWal,
-    /// The connections to other sites.
-    pub(crate) links: BTreeMap<NodeName, Link>,
-    pub(crate) ended_links: BTreeMap<NodeName, EndedLink>,
-    /// Every connection to another site holds a copy, from its handshake on.
-    pub(crate) connections: Rc<()>,
-    /// The addresses of sites to connect to.
-    pub(crate) dials: UnboundedSender<String>,
-    /// Requests to the engine of the shared log, and the other end for the task that carries them out.
-    pub(crate) asks: UnboundedSender<EngineRequest>,
-    pub(crate) asked: Option<UnboundedReceiver<EngineRequest>>,
-    pub(crate) session: Weak<NatsSession>,
-    /// Published messages for read replicas.
-    pub(crate) readers: Rc<crate::replication::handshake::Feed>,
-    /// The buffer for effects of the site's machine.
-    pub(crate) effects: Vec<Effect>,
-    /// Problems of links, for the operator.
+    pub(crate) links: Links,
     pub(crate) logger: Logger,
-    pub(crate) home_watch: HomeWatch,
-    pub(crate) eviction: Eviction,
-    /// All keys that expired up to this time were reported.
-    pub(crate) expired: u64,
-    /// True once the site had everything in the log that all sites share. Before that, clients could find an older state.
-    pub(crate) is_current: bool,
-    /// The latest copy whose end the site's machine knows.
-    pub(crate) last_snapshot: Option<u64>,
-    /// True while writes wait for a commit or for the disk, and the signal that they may continue.
-    pub(crate) is_backlogged: Cell<bool>,
-    pub(crate) backlog_cleared: Rc<Notify>,
-    /// Wakes the task that commits changes.
-    pub(crate) changed: Rc<Notify>,
-    /// Wakes links when there are frames to send or to confirm.
-    pub(crate) news: watch::Sender<u64>,
-    /// Wakes clients that wait for other sites.
-    pub(crate) confirmed: watch::Sender<u64>,
-    /// Replies that wait for the log.
-    pub(crate) held: Vec<Held>,
-    /// The ends of requests for which clients wait.
-    pub(crate) answers: BTreeMap<u64, Outcome>,
+    pub(crate) requests: Requests,
+    pub(crate) backlog: Backpressure,
     pub(crate) saves: Saves,
-    pub(crate) queues: Queues,
-    /// The clients that wait for elements, and what they have called, by request.
-    pub(crate) blocked: BTreeMap<u64, (Rc<Client>, Task)>,
+    pub(crate) home_health: HomeHealth,
+    range: u16,
+    directory: PathBuf,
+    /// The lock that keeps other servers out of the directory.
+    _lock: File,
+    held: HeldReplies,
+    eviction: Eviction,
+    /// The buffer for effects of the site.
+    effects: Vec<Effect>,
+    dials: UnboundedSender<String>,
+    engine_requests: UnboundedSender<EngineRequest>,
+    nats: Weak<NatsSession>,
+    /// Published messages for read replicas.
+    read_replicas: Rc<Feed>,
+    /// All keys that expired up to this time were reported.
+    expired_until: u64,
+    /// True once the site had everything in the shared log. Before that, clients could find an older state.
+    is_current: bool,
+    /// The latest snapshot whose end the site knows.
+    last_snapshot: Option<u64>,
+    commit_requested: Rc<Notify>,
+    progress: watch::Sender<()>,
+    confirmed: watch::Sender<()>,
+}
+
+/// The effects of a shard that need the network. Tasks carry them out.
+pub(crate) struct NetworkEffects {
+    /// The addresses of sites to connect to.
+    pub(crate) dials: UnboundedReceiver<String>,
+    pub(crate) engine_requests: UnboundedReceiver<EngineRequest>,
 }
 
 impl Shard {
@@ -92,185 +91,113 @@ impl Shard {
         directory: PathBuf,
         lock: File,
         site: Site,
-        log: FileWal,
+        wal: FileWal,
         logger: Logger,
-        dials: UnboundedSender<String>,
-    ) -> Self {
-        let ((news, _), (confirmed, _)) = (watch::channel(0), watch::channel(0));
-        let (asks, asked) = unbounded_channel();
-        Self {
+    ) -> (Self, NetworkEffects) {
+        let (dials, dial_receiver) = unbounded_channel();
+        let (engine_requests, request_receiver) = unbounded_channel();
+        let shard = Self {
+            site,
+            wal,
+            links: Links::default(),
+            logger,
+            requests: Requests::default(),
+            backlog: Backpressure::default(),
+            saves: Saves::default(),
+            home_health: HomeHealth::default(),
             range,
             directory,
             _lock: lock,
-            site,
-            wal: log,
-            links: BTreeMap::new(),
-            ended_links: BTreeMap::new(),
-            connections: Rc::new(()),
-            dials,
-            asks,
-            asked: Some(asked),
-            session: Weak::new(),
-            readers: Rc::default(),
-            effects: Vec::new(),
-            logger,
-            home_watch: HomeWatch::default(),
+            held: HeldReplies::default(),
             eviction: Eviction::default(),
-            expired: 0,
+            effects: Vec::new(),
+            dials,
+            engine_requests,
+            nats: Weak::new(),
+            read_replicas: Rc::default(),
+            expired_until: 0,
             is_current: false,
             last_snapshot: None,
-            is_backlogged: Cell::new(false),
-            backlog_cleared: Rc::new(Notify::new()),
-            changed: Rc::new(Notify::new()),
-            news,
-            confirmed,
-            held: Vec::new(),
-            answers: BTreeMap::new(),
-            saves: Saves::default(),
-            queues: Queues::default(),
-            blocked: BTreeMap::new(),
-        }
+            commit_requested: Rc::default(),
+            progress: watch::Sender::new(()),
+            confirmed: watch::Sender::new(()),
+        };
+        (shard, NetworkEffects { dials: dial_receiver, engine_requests: request_receiver })
     }
-}
 
-impl Shard {
+    /// Returns the number of the range, or 0 for all keys.
+    pub(crate) const fn range(&self) -> u16 {
+        self.range
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Wakes the task that commits changes.
+    pub(crate) fn request_commit(&self) {
+        self.commit_requested.notify_one();
+    }
+
+    pub(crate) fn commit_requested(&self) -> Rc<Notify> {
+        Rc::clone(&self.commit_requested)
+    }
+
+    /// Wakes the links, which may have something to send, and the clients that wait for a home, a save or a migration.
+    pub(crate) fn notify_progress(&self) {
+        self.progress.send_replace(());
+    }
+
+    pub(crate) fn watch_progress(&self) -> watch::Receiver<()> {
+        self.progress.subscribe()
+    }
+
+    /// Returns a receiver that wakes when another site has confirmed changes.
+    pub(crate) fn watch_confirmations(&self) -> watch::Receiver<()> {
+        self.confirmed.subscribe()
+    }
+
     /// Returns true if commands that the home of all keys runs can run here.
     pub(crate) fn decides_about_all(&self) -> bool {
         !self.site.may_forward() || self.site.is_here(&self.site.place_of(b"", true, true))
     }
-}
 
-impl Deref for Server {
-    type Target = Shard;
-
-    #[inline]
-    fn deref(&self) -> &Shard {
-        &self.shard
-    }
-}
-
-impl DerefMut for Server {
-    #[inline]
-    fn deref_mut(&mut self) -> &mut Shard {
-        &mut self.shard
-    }
-}
-
-impl Server {
-    /// Returns true if this server has several shards.
-    #[inline]
-    pub(crate) const fn is_divided(&self) -> bool {
-        !self.others.is_empty()
+    /// Returns the connection to the shared log.
+    pub(crate) fn nats(&self) -> Option<Rc<NatsSession>> {
+        self.nats.upgrade()
     }
 
-    /// Enters a shard. Returns false if this server does not have it.
-    #[inline]
-    pub(crate) fn enter(&mut self, range: u16) -> bool {
-        self.shard.range == range || self.exchange(range)
+    pub(crate) fn set_nats(&mut self, session: &Rc<NatsSession>) {
+        self.nats = Rc::downgrade(session);
     }
 
-    #[cold]
-    fn exchange(&mut self, range: u16) -> bool {
-        let Some(other) = self.others.iter_mut().find(|other| other.range == range) else { return false };
-        std::mem::swap(&mut self.shard, other);
-        true
+    /// Returns true once the site had everything in the shared log.
+    pub(crate) const fn is_current(&self) -> bool {
+        self.is_current
     }
 
-    /// Returns all shards. The entered one is the first.
-    pub(crate) fn shards(&self) -> impl Iterator<Item = &Shard> {
-        std::iter::once(&self.shard).chain(&self.others).map(|shard| &**shard)
+    /// Returns true if the shared log can be reached, and has lost no messages.
+    pub(crate) fn follows_shared_log(&self) -> bool {
+        self.site.known_to_shared_log().is_some() && !self.site.has_shared_log_gap()
     }
 
-    /// Does the same for changes.
-    pub(crate) fn shards_mut(&mut self) -> impl Iterator<Item = &mut Shard> {
-        std::iter::once(&mut self.shard).chain(&mut self.others).map(|shard| &mut **shard)
+    /// Returns the number of bytes of the WAL that the shared log lacks.
+    pub(crate) fn shared_log_lag(&self) -> u64 {
+        self.wal.end().saturating_sub(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
     }
 
-    /// Returns the sum of a number over all shards.
-    pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
-        self.shards().map(number).sum()
+    /// Returns the host and port of a site that accepts writes, for the clients of a read replica.
+    pub(crate) fn upstream(&self) -> (String, u16) {
+        let members = self.site.members();
+        let address = members.values().next().map(|address| SharedLog::direct(address));
+        let (host, port) = address.and_then(|address| address.rsplit_once(':')).unwrap_or_default();
+        (host.to_owned(), port.parse().unwrap_or(0))
     }
 
-    /// Returns the lookups in all shards.
-    pub(crate) fn lookups(&self) -> Lookups {
-        let all = self.shards().map(|shard| shard.site.store.lookups());
-        all.fold(Lookups::default(), |sum, more| Lookups {
-            found: sum.found + more.found,
-            missed: sum.missed + more.missed,
-            expired: sum.expired + more.expired,
-            evicted: sum.evicted + more.evicted,
-            removed: sum.removed + more.removed,
-        })
-    }
-
-    /// Returns the ranges of all shards, ascending.
-    pub(crate) fn held(&self) -> Vec<u16> {
-        let mut held: Vec<u16> = self.shards().map(|shard| shard.range).collect();
-        lean::sort(&mut held);
-        held
-    }
-
-    pub(crate) fn holds(&self, range: u16) -> bool {
-        self.shards().any(|shard| shard.range == range)
-    }
-
-    /// Returns the shard that runs commands without keys: the one that this server has had for the longest time.
-    pub(crate) fn first(&self) -> u16 {
-        self.order.first().copied().unwrap_or(self.shard.range)
-    }
-
-    /// Returns true if the entered shard is that one. It also does the periodic work of the whole server.
-    pub(crate) fn is_first(&self) -> bool {
-        self.shard.range == self.first()
-    }
-
-    pub(crate) fn add(&mut self, shard: Shard) {
-        self.order.push(shard.range);
-        self.others.push(Box::new(shard));
-    }
-
-    /// Removes a shard that no task uses any more, unless it is the only one.
-    pub(crate) fn remove(&mut self, range: u16) {
-        self.order.retain(|held| *held != range);
-        self.enter(self.first());
-        self.others.retain(|other| other.range != range);
-    }
-}
-
-/// The server, as the tasks of one shard use it.
-pub(crate) struct Handle {
-    server: Rc<RefCell<Server>>,
-    range: u16,
-}
-
-impl Handle {
-    pub(crate) fn new(server: Server) -> Rc<Self> {
-        let range = server.first();
-        Rc::new(Self { server: Rc::new(RefCell::new(server)), range })
-    }
-
-    /// Returns the server for the tasks of another shard.
-    #[inline]
-    pub(crate) fn of(self: &Rc<Self>, range: u16) -> Rc<Self> {
-        if range == self.range {
-            Rc::clone(self)
-        } else {
-            Rc::new(Self { server: Rc::clone(&self.server), range })
-        }
-    }
-
-    #[inline]
-    pub(crate) fn borrow(&self) -> Ref<'_, Server> {
-        if self.server.borrow().shard.range != self.range {
-            self.server.borrow_mut().enter(self.range);
-        }
-        self.server.borrow()
-    }
-
-    #[inline]
-    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Server> {
-        let mut server = self.server.borrow_mut();
-        server.enter(self.range);
-        server
+    /// Returns the error of a disk that refuses the latest changes.
+    pub(crate) fn unsaved(&self) -> StartError {
+        let mut keys = self.wal.unwritten_keys();
+        keys.remove(RESERVED);
+        StartError::Unsaved { problem: self.wal.disk().problem().unwrap_or_default(), keys }
     }
 }

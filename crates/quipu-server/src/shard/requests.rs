@@ -1,13 +1,13 @@
-//! The queues that `INFO` shows: keys on which clients of this site have called a command that waits for an element.
+//! The clients of a shard that wait for a home, and the queues that `INFO` shows: keys on which clients have blocked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt::{self, Write as _};
+use std::rc::Rc;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
-use quipu_site::Task;
-use quipu_store::{Replies, Reply, lean};
+use quipu_site::{Outcome, Task};
+use quipu_store::{Store, ordered};
 
-use crate::server::Server;
+use crate::registry::client::{Block, Client};
 
 /// Maximum number of queues that are shown. The one that was used first makes room.
 const MAX_QUEUES: usize = 100;
@@ -18,38 +18,91 @@ const LONGEST: usize = 256;
 /// Characters with a meaning in the lines of `INFO`.
 const SPECIAL: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
 
-/// The queues of a shard.
+/// The open requests of one shard's clients, by their numbers.
 #[derive(Default)]
-pub(crate) struct Queues {
-    shown: VecDeque<Queue>,
+pub(crate) struct Requests {
+    /// The outcomes that their clients have not taken yet.
+    answers: BTreeMap<u64, Outcome>,
+    /// The clients that wait for elements, and what they have called.
+    blocked: BTreeMap<u64, (Rc<Client>, Task)>,
+    /// The database and key of each queue that is shown.
+    queues: VecDeque<(usize, Vec<u8>)>,
     /// The number of blocked clients by database and key.
     waiting: BTreeMap<(usize, Vec<u8>), usize>,
 }
 
-struct Queue {
-    database: usize,
-    key: Vec<u8>,
-    /// The number of elements at the latest [`Server::measure_queues`].
-    length: i64,
-}
+impl Requests {
+    pub(crate) fn answer(&self, number: u64) -> Option<&Outcome> {
+        self.answers.get(&number)
+    }
 
-impl Queues {
+    pub(crate) fn has_answers(&self) -> bool {
+        !self.answers.is_empty()
+    }
+
+    pub(super) fn add_answer(&mut self, number: u64, outcome: Outcome) {
+        self.answers.insert(number, outcome);
+    }
+
+    pub(crate) fn blocked_clients(&self) -> usize {
+        self.blocked.len()
+    }
+
+    /// Notes that a client waits for an element.
+    pub(crate) fn block(&mut self, number: u64, client: &Rc<Client>, task: Task) {
+        self.count(&task, 1);
+        self.blocked.insert(number, (Rc::clone(client), task));
+    }
+
+    /// Wakes the client of a request, and returns what it has called, if it waits for an element.
+    pub(super) fn wake(&self, number: u64) -> Option<&Task> {
+        let (client, task) = self.blocked.get(&number)?;
+        client.unblocked.notify_one();
+        Some(task)
+    }
+
+    /// Forgets a request. Returns its outcome, if it has one.
+    pub(crate) fn remove(&mut self, number: u64) -> Option<Outcome> {
+        if let Some((_, task)) = self.blocked.remove(&number) {
+            self.count(&task, -1);
+        }
+        self.answers.remove(&number)
+    }
+
+    /// Ends the waits of all blocked clients with an error: `MOVED`, if another server has their keys.
+    pub(crate) fn redirect_blocked(&self) {
+        for (client, _) in self.blocked.values() {
+            client.block.set(Block::Failed);
+            client.unblocked.notify_one();
+        }
+    }
+
     /// Notes a key that a client takes elements from.
-    pub(crate) fn note(&mut self, database: usize, key: &[u8]) {
-        if key.len() > LONGEST
-            || self.shown.iter().any(|queue| queue.key == key && queue.database == database)
-        {
+    pub(crate) fn note_queue(&mut self, database: usize, key: &[u8]) {
+        if key.len() > LONGEST || self.queues.iter().any(|queue| queue.0 == database && queue.1 == key) {
             return;
         }
-        if self.shown.len() == MAX_QUEUES {
-            self.shown.pop_front();
+        if self.queues.len() == MAX_QUEUES {
+            self.queues.pop_front();
         }
-        self.shown.push_back(Queue { database, key: key.to_vec(), length: 0 });
+        self.queues.push_back((database, key.to_vec()));
+    }
+
+    /// Describes each queue for `INFO`: its home, its length, and the clients of this site that wait for it.
+    pub(crate) fn describe_queues(&self, store: &Store) -> impl Iterator<Item = String> {
+        self.queues.iter().map(|queue @ (database, key)| {
+            let home = store.homes.home_of(key).map_or("", |(_, home)| &home.site);
+            let length =
+                store.database(*database).map_or(0, |database| store.queue_length(&database.name_of(key)));
+            let waiting = self.waiting.get(queue).unwrap_or(&0);
+            let [home, key] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
+            format!("home={home},db={database},key={key},length={length},waiting_clients={waiting}")
+        })
     }
 
     /// Adds to the number of blocked clients for each key of a task.
-    pub(crate) fn count(&mut self, task: &Task, clients: isize) {
-        let keys: BTreeSet<&[u8]> = lean::collect(task.sources());
+    fn count(&mut self, task: &Task, clients: isize) {
+        let keys: BTreeSet<&[u8]> = ordered::collect(task.sources());
         for key in keys {
             let queue = (task.database, key.to_vec());
             let count = self.waiting.remove(&queue).unwrap_or(0).saturating_add_signed(clients);
@@ -57,39 +110,5 @@ impl Queues {
                 self.waiting.insert(queue, count);
             }
         }
-    }
-}
-
-impl Server {
-    /// Counts the elements of all queues.
-    pub(crate) fn measure_queues(&mut self) {
-        for shard in self.shards_mut() {
-            let store = &mut shard.site.store;
-            for queue in &mut shard.queues.shown {
-                let mut replies = Replies::default();
-                if store.select(queue.database).is_ok() {
-                    // Those for other types fail.
-                    for command in ["LLEN", "ZCARD", "XLEN"] {
-                        store.execute(&[command.as_bytes(), &queue.key], &mut replies);
-                    }
-                }
-                store.select_all();
-                let length = |reply| if let Reply::Integer(length) = reply { length } else { 0 };
-                queue.length = replies.take().into_iter().map(length).sum();
-            }
-        }
-    }
-
-    /// Writes a line for each queue: its home, its length, and the clients of this site that wait for it.
-    pub(crate) fn write_queues(&self, text: &mut String) -> fmt::Result {
-        let all = self.shards().flat_map(|shard| shard.queues.shown.iter().map(move |queue| (shard, queue)));
-        for (number, (shard, Queue { database, key, length })) in all.enumerate() {
-            let home = shard.site.store.home_of(key).map_or("", |(_, home)| &home.site);
-            let waiting = shard.queues.waiting.get(&(*database, key.clone())).unwrap_or(&0);
-            let [home, name] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
-            write!(text, "queue{number}:home={home},db={database},key={name},length={length},")?;
-            write!(text, "waiting_clients={waiting}\r\n")?;
-        }
-        Ok(())
     }
 }

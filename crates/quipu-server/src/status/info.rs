@@ -6,15 +6,20 @@ use quipu_crdt::NodeName;
 use quipu_site::Wal;
 use quipu_store::{DATABASES, Output};
 
-use crate::client::commands::redirect;
+use super::{
+    clock_error, home_problems, home_statuses, lacks_home, lookups, peer_clocks, shared_log_problem,
+    shared_log_state,
+};
 use crate::clock::steady;
-use crate::cluster::listed;
+use crate::config::holding::listed;
+use crate::link::state::Link;
 use crate::metrics::counters::Stats;
-use crate::migration::Following;
+use crate::metrics::process::{cpu_time, of_machine};
+use crate::migration::state::Following;
 use crate::net::resp::Writer;
-use crate::registry::buffers::Buffer;
-use crate::server::{Block, Client, ClientState, Server};
-use crate::status::memory::{MemoryUsage, of_machine};
+use crate::server::Server;
+use crate::server::shards::Shards;
+use crate::status::memory::MemoryUsage;
 
 /// The version of Redis whose commands and errors the server imitates.
 const REDIS: &str = "7.0.15";
@@ -29,7 +34,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.integer(if out.is_resp3 { 3 } else { 2 });
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
-    let role = if server.site.only_reads() { "replica" } else { "master" };
+    let role = if server.shards.first().site.only_reads() { "replica" } else { "master" };
     for (name, value) in [("mode", mode(server)), ("role", role)] {
         out.bulk(name.as_bytes());
         out.bulk(value.as_bytes());
@@ -49,19 +54,21 @@ const USUAL: &[(&str, Section)] = &[
     ("Persistence", persistence),
     ("Stats", stats),
     ("Replication", replication),
-    ("CPU", processor),
+    ("CPU", cpu),
     ("Cluster", cluster),
-    ("Queues", Server::write_queues),
-    ("Errorstats", |server, text| server.usage.write_errors(text)),
+    ("Queues", queues),
+    ("Errorstats", |server, text| server.command_stats.write_errors(text)),
     ("Keyspace", keyspace),
 ];
 
 /// The sections that are only shown if they are asked for, as in Redis.
 const FURTHER: &[(&str, Section)] = &[
-    ("Commandstats", |server, text| server.usage.commands().try_for_each(|calls| calls.write_calls(text))),
+    ("Commandstats", |server, text| {
+        server.command_stats.commands().try_for_each(|calls| calls.write_calls(text))
+    }),
     ("Latencystats", |server, text| {
-        let percentiles = &server.usage.durations.shown;
-        server.usage.commands().try_for_each(|calls| calls.write_latencies(text, percentiles))
+        let percentiles = &server.command_stats.durations.shown;
+        server.command_stats.commands().try_for_each(|calls| calls.write_latencies(text, percentiles))
     }),
 ];
 
@@ -109,11 +116,12 @@ fn server(server: &Server, text: &mut String) -> std::fmt::Result {
         usize::BITS,
     )?;
     let program = std::env::current_exe().unwrap_or_default();
-    let file = server.config.file.as_ref().map(|file| file.path.display().to_string()).unwrap_or_default();
+    let file =
+        server.global.config.file.as_ref().map(|file| file.path.display().to_string()).unwrap_or_default();
     write!(
         text,
         "run_id:{:040x}\r\nexecutable:{}\r\nconfig_file:{file}\r\n",
-        server.site.store.id().incarnation,
+        server.shards.first().site.store.id().incarnation,
         program.display(),
     )?;
     let seconds = steady() / 1000;
@@ -121,8 +129,8 @@ fn server(server: &Server, text: &mut String) -> std::fmt::Result {
         text,
         &[
             ("process_id", std::process::id().into()),
-            ("tcp_port", server.port.into()),
-            ("server_time_usec", 1000 * server.site.store.now()),
+            ("tcp_port", server.startup.port.into()),
+            ("server_time_usec", 1000 * server.now()),
             ("uptime_in_seconds", seconds),
             ("uptime_in_days", seconds / 86_400),
         ],
@@ -130,16 +138,18 @@ fn server(server: &Server, text: &mut String) -> std::fmt::Result {
 }
 
 fn clients(server: &Server, text: &mut String) -> std::fmt::Result {
-    let states = server.clients.values().map(|client| client.state.get());
     numbers(
         text,
         &[
-            ("connected_clients", server.clients.len() as u64),
-            ("maxclients", server.config.max_clients as u64),
-            ("blocked_clients", server.sum(|shard| shard.blocked.len() as u64)),
-            ("clients_waiting_at_home", server.sum(|shard| shard.site.waiting_clients() as u64)),
-            ("tracking_clients", server.tracking.clients.len() as u64),
-            ("pubsub_clients", states.filter(|state| state.names + state.patterns > 0).count() as u64),
+            ("connected_clients", server.global.clients.len() as u64),
+            ("maxclients", server.global.config.max_clients as u64),
+            ("blocked_clients", server.shards.sum(|shard| shard.requests.blocked_clients() as u64)),
+            ("clients_waiting_at_home", server.shards.sum(|shard| shard.site.waiting_clients() as u64)),
+            ("tracking_clients", server.global.tracking.len() as u64),
+            (
+                "pubsub_clients",
+                server.global.clients.iter().filter(|client| client.is_subscriber()).count() as u64,
+            ),
         ],
     )
 }
@@ -150,7 +160,7 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
     size(text, "used_memory_rss", memory.resident)?;
     size(text, "used_memory_peak", memory.peak)?;
     size(text, "total_system_memory", of_machine())?;
-    size(text, "maxmemory", server.config.max_memory)?;
+    size(text, "maxmemory", server.global.config.max_memory)?;
     numbers(
         text,
         &[
@@ -159,57 +169,58 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
             ("used_memory_dataset", memory.content()),
             ("allocator_allocated", memory.allocated),
             ("mem_clients_normal", memory.clients),
-            ("mem_not_counted_for_evict", server.budget.total()),
+            ("mem_not_counted_for_evict", server.global.clients.budget().total()),
             ("mem_clients_slaves", memory.links),
             ("mem_aof_buffer", memory.log),
             ("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated)),
-            ("lazyfree_pending_objects", server.is_freeing().into()),
+            ("lazyfree_pending_objects", server.shards.first().is_freeing().into()),
         ],
     )?;
-    let (scripts, bytes) = server.site.store.cached_scripts();
+    let (scripts, bytes) = server.shards.first().site.store.scripts.cached();
     write!(text, "number_of_cached_scripts:{scripts}\r\nused_memory_scripts:{bytes}\r\n")?;
-    let policy = server.site.store.policy().0;
+    let policy = server.shards.first().site.store.eviction.policy().0;
     write!(text, "maxmemory_policy:{policy}\r\nmem_fragmentation_ratio:{:.2}\r\n", memory.fragmentation())
 }
 
 /// Writes the state of the log. Redis calls it an AOF, and a snapshot of the content a rewrite.
 fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
-    let disk = server.wal.disk();
-    let (bytes, snapshots) =
-        (server.wal.end() - server.wal.begin(), u64::from(server.site.is_snapshotting()));
+    let shard = server.shards.first();
+    let disk = shard.wal.disk();
+    let bytes = shard.wal.end() - shard.wal.begin();
     numbers(
         text,
         &[
-            ("loading", server.site.is_loading().into()),
+            ("loading", shard.site.is_loading().into()),
             ("log_bytes", bytes),
             ("log_bytes_not_written", disk.sent() - disk.written()),
             ("disk_errors", disk.errors()),
             ("aof_enabled", 1),
-            ("aof_rewrite_in_progress", snapshots),
+            ("aof_rewrite_in_progress", shard.site.is_snapshotting().into()),
             ("aof_current_size", bytes),
             ("aof_base_size", disk.snapshot_size()),
             // Everything that was acknowledged is in the log.
-            ("rdb_last_save_time", server.saves.last),
+            ("rdb_last_save_time", shard.saves.last()),
             ("rdb_changes_since_last_save", 0),
-            ("rdb_bgsave_in_progress", server.saves.is_running().into()),
+            ("rdb_bgsave_in_progress", shard.saves.is_running().into()),
         ],
     )?;
     let problem = disk.problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
     write!(text, "aof_last_write_status:{}\r\n", status(problem.is_some()))?;
     write!(text, "aof_last_bgrewrite_status:{}\r\n", status(disk.last_snapshot() < disk.ended()))?;
-    let saved = status(server.saves.problem.is_some());
+    let saved = status(shard.saves.problem().is_some());
     write!(text, "rdb_last_bgsave_status:{saved}\r\nlog_problem:{}\r\n", problem.unwrap_or_default())
 }
 
 fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
-    let Stats { connections, commands, refused, sent_to_sites, input, output, rates, .. } = server.stats;
-    let (store, [per_second, read, written]) = (&server.site.store, rates);
-    let lookups = server.lookups();
+    let Stats { commands, sent_to_sites, input, output, rates: [per_second, read, written], .. } =
+        server.global.stats;
+    let counts = server.global.clients.counts();
+    let lookups = lookups(&server.shards);
     numbers(
         text,
         &[
-            ("total_connections_received", connections),
+            ("total_connections_received", counts.received),
             ("total_commands_processed", commands),
             ("instantaneous_ops_per_sec", per_second),
             ("total_net_input_bytes", input),
@@ -217,27 +228,28 @@ fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
             ("total_net_repl_output_bytes", sent_to_sites),
             ("instantaneous_input_kbps", read / 1024),
             ("instantaneous_output_kbps", written / 1024),
-            ("rejected_connections", refused),
+            ("rejected_connections", counts.rejected),
             ("expired_keys", lookups.expired),
             ("evicted_keys", lookups.evicted),
-            ("evicted_clients", server.stats.evicted_clients),
-            ("client_output_buffer_limit_disconnections", server.stats.output_limit_disconnections),
+            ("evicted_clients", counts.evicted),
+            ("client_output_buffer_limit_disconnections", counts.over_output_limit),
             ("keyspace_hits", lookups.found),
             ("keyspace_misses", lookups.missed),
-            ("pubsub_channels", server.channels.names().count() as u64),
-            ("pubsub_patterns", server.channels.patterns() as u64),
-            ("tracking_total_keys", store.read_keys() as u64),
-            ("total_error_replies", server.usage.errors()),
+            ("pubsub_channels", server.global.channels.names().count() as u64),
+            ("pubsub_patterns", server.global.channels.patterns() as u64),
+            ("tracking_total_keys", server.shards.first().site.store.tracking.read_keys() as u64),
+            ("total_error_replies", server.command_stats.errors()),
         ],
     )
 }
 
 fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
-    let (end, now) = (server.wal.end(), server.site.store.now());
-    match &server.following {
-        None if server.site.only_reads() => {
-            let ((host, port), is_up) = (&server.upstream, server.shared_log_problem().is_none());
-            let link = if is_up { "up" } else { "down" };
+    let shard = server.shards.first();
+    let end = shard.wal.end();
+    match server.global.migration.following() {
+        None if shard.site.only_reads() => {
+            let (host, port) = shard.upstream();
+            let link = if shared_log_problem(server).is_none() { "up" } else { "down" };
             write!(text, "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n")?;
             write!(text, "master_link_status:{link}\r\nslave_read_only:1\r\n")?;
         }
@@ -247,36 +259,38 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
             progress.write(text)?;
         }
     }
-    server.write_last_migration(text)?;
+    let evicting_peers =
+        server.shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
+    server.global.migration.write_info(evicting_peers, text)?;
     write!(
         text,
         "connected_slaves:0\r\nsite:{}\r\nformat:{}\r\nmaster_repl_offset:{end}\r\n",
-        server.site.name(),
-        server.site.store.format(),
+        shard.site.name(),
+        shard.site.store.format(),
     )?;
-    let outdated: Vec<&str> = server.site.outdated().iter().map(NodeName::as_str).collect();
+    let outdated: Vec<&str> = shard.site.outdated().iter().map(NodeName::as_str).collect();
     write!(text, "format_kept_for:{}\r\n", outdated.join(","))?;
-    server.write_homes(text)?;
-    server.write_clock_info(text)?;
-    if let Some((is_up, lag)) = server.shared_logs() {
+    homes(&server.shards, text)?;
+    clocks(&server.shards, text)?;
+    if let Some((is_up, lag)) = shared_log_state(server) {
         write!(text, "shared_log:link={},lag_bytes={lag}\r\n", if is_up { "up" } else { "down" })?;
     }
-    if let Some(problem) = server.shared_log_problem() {
+    if let Some(problem) = shared_log_problem(server) {
         write!(text, "shared_log_problem:{problem}\r\n")?;
     }
-    for (index, (name, peer)) in server.site.peers().enumerate() {
+    for (index, (name, peer)) in shard.site.peers().enumerate() {
         let state = if peer.is_linked() { "up" } else { "down" };
         write!(
             text,
             "peer{index}:name={name},link={state},lag_bytes={},last_heard_ms={},reads_format={},tls={}\r\n",
             end - peer.known().min(end),
-            now - peer.heard().min(now),
+            server.now().saturating_sub(peer.heard()),
             peer.reads(),
-            u8::from(server.links.get(&name).is_some_and(|link| link.is_encrypted)),
+            u8::from(shard.links.get(name).is_some_and(Link::is_encrypted)),
         )?;
     }
-    let lag = end - server.wal.begin();
-    for (index, name) in (server.site.peers().count()..).zip(server.site.absent_since_start()) {
+    let lag = end - shard.wal.begin();
+    for (index, name) in (shard.site.peers().count()..).zip(shard.site.absent_since_start()) {
         write!(
             text,
             "peer{index}:name={name},link=down,lag_bytes={lag},last_heard_ms=-1,reads_format=0,tls=0\r\n"
@@ -285,23 +299,48 @@ fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
     Ok(())
 }
 
+fn homes(shards: &Shards, text: &mut String) -> std::fmt::Result {
+    for (index, (site, status)) in home_statuses(shards).into_iter().enumerate() {
+        write!(text, "home{index}:site={site},status={status}\r\n")?;
+    }
+    write!(
+        text,
+        "home_missing:{}\r\nhome_problem:{}\r\n",
+        u8::from(lacks_home(shards)),
+        home_problems(shards).join("; ")
+    )
+}
+
+fn clocks(shards: &Shards, text: &mut String) -> std::fmt::Result {
+    let error = clock_error(shards);
+    let status = match error {
+        Some(_) => "wrong",
+        None if shards.iter().any(|shard| shard.site.is_clock_unverified()) => "unverified",
+        None => "ok",
+    };
+    let wrong = peer_clocks(shards).into_iter().filter(|(_, is_wrong)| *is_wrong);
+    let wrong: Vec<String> = wrong.map(|(name, _)| name.to_string()).collect();
+    write!(
+        text,
+        "clock_status:{status}\r\nclock_skew_ms:{}\r\nclock_faults:{}\r\nclock_wrong_at:{}\r\n",
+        error.unwrap_or(0),
+        shards.sum(|shard| shard.site.clock().faults),
+        wrong.join(",")
+    )
+}
+
+fn queues(server: &Server, text: &mut String) -> std::fmt::Result {
+    let queues = server.shards.iter().flat_map(|shard| shard.requests.describe_queues(&shard.site.store));
+    queues.enumerate().try_for_each(|(number, queue)| write!(text, "queue{number}:{queue}\r\n"))
+}
+
 /// Writes the CPU time of the process, and that of the thread that executes commands.
-fn processor(_: &Server, text: &mut String) -> std::fmt::Result {
+fn cpu(_: &Server, text: &mut String) -> std::fmt::Result {
     for (name, of) in [("", "self"), ("_main_thread", "thread-self")] {
-        let [user, system] = processor_time(of);
+        let [user, system] = cpu_time(of);
         write!(text, "used_cpu_sys{name}:{system:.2}\r\nused_cpu_user{name}:{user:.2}\r\n")?;
     }
     Ok(())
-}
-
-/// Returns the CPU time of a process or thread in seconds: that of the program, and that of the system for it. Both are 0 if the
-/// system does not report them.
-pub(crate) fn processor_time(of: &str) -> [f64; 2] {
-    let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
-    // The program's name comes first, can contain spaces, and ends with a bracket. Times are in hundredths of a second.
-    let fields: Vec<&str> = status.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u32>().ok()).unwrap_or(0);
-    [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)
 }
 
 /// Says whether keys are spread over servers, which is what Redis calls a cluster.
@@ -309,7 +348,7 @@ fn cluster(server: &Server, text: &mut String) -> std::fmt::Result {
     if server.ranges.is_none() {
         return text.write_str("cluster_enabled:0\r\n");
     }
-    write!(text, "cluster_enabled:1\r\nranges_held:{}\r\n", listed(&server.held()))
+    write!(text, "cluster_enabled:1\r\nranges_held:{}\r\n", listed(&server.shards.ranges()))
 }
 
 fn mode(server: &Server) -> &'static str {
@@ -318,52 +357,11 @@ fn mode(server: &Server) -> &'static str {
 
 fn keyspace(server: &Server, text: &mut String) -> std::fmt::Result {
     for database in 0..DATABASES {
-        let counts = server.shards().map(|shard| shard.site.store.keys_in(database));
+        let counts = server.shards.iter().map(|shard| shard.site.store.keys_in(database));
         let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| (keys + more.0, expires + more.1));
         if keys > 0 {
             write!(text, "db{database}:keys={keys},expires={expires},avg_ttl=0\r\n")?;
         }
     }
     Ok(())
-}
-
-/// Returns a line of `CLIENT LIST`. Values that this server does not measure are 0.
-pub(crate) fn client(server: &Server, client: &Client) -> String {
-    let ClientState { names, patterns, queued, is_resp3, database } = client.state.get();
-    let (now, mode) = (server.site.store.now(), server.tracking.clients.get(&client.id));
-    let seconds = |since: u64| now.saturating_sub(since) / 1000;
-    let flags = [
-        ('P', names + patterns > 0),
-        ('x', queued.is_some()),
-        ('b', client.block.get() != Block::None),
-        ('e', client.buffers.is_protected.get()),
-        ('T', client.is_no_touch.get()),
-        ('t', mode.is_some()),
-        ('R', mode.is_some_and(|mode| mode.is_broken)),
-        ('B', mode.is_some_and(|mode| mode.scope.has_prefixes())),
-    ];
-    let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
-    format!(
-        "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
-         qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={} \
-         resp={} lib-name={} lib-ver={}\n",
-        client.id,
-        client.address,
-        client.local,
-        String::from_utf8_lossy(&client.name.borrow()),
-        seconds(client.since),
-        seconds(client.heard.get()),
-        if flags.is_empty() { "N" } else { &flags },
-        queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
-        client.input.get(),
-        client.buffers.get(Buffer::Transaction),
-        client.output(),
-        client.buffers.total() + client.waiting.get(),
-        client.command.get(),
-        client.user.borrow(),
-        redirect(mode),
-        if is_resp3 { 3 } else { 2 },
-        client.library.borrow(),
-        client.library_version.borrow(),
-    )
 }

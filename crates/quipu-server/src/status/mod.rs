@@ -1,5 +1,101 @@
-//! TODO
+//! The state of the server, for operators: `INFO` (`info.rs`), Prometheus metrics (`prometheus.rs`) and memory (`memory.rs`).
+//!
+//! This file combines the health of all shards.
+//!
+//! Imports: `clock`, `config`, `link`, `metrics`, `migration`, `net`, `registry`, `server`, `shard`, `small_map`.
 
 pub(crate) mod info;
 pub(crate) mod memory;
 pub(crate) mod prometheus;
+
+use std::collections::BTreeMap;
+
+use quipu_crdt::NodeName;
+use quipu_site::IN_SYNC;
+use quipu_store::{Lookups, ordered};
+
+use crate::server::Server;
+use crate::server::shards::Shards;
+use crate::shard::Shard;
+
+/// The name under which the state of the shared log is logged, as that of a link.
+pub(crate) const SHARED_LOG: &str = "log";
+
+/// Returns the lookups in all shards.
+fn lookups(shards: &Shards) -> Lookups {
+    let sum = |count: fn(Lookups) -> u64| shards.sum(|shard| count(shard.site.store.lookups()));
+    Lookups {
+        found: sum(|it| it.found),
+        missed: sum(|it| it.missed),
+        expired: sum(|it| it.expired),
+        evicted: sum(|it| it.evicted),
+        removed: sum(|it| it.removed),
+    }
+}
+
+/// Returns the status of each home. Of several ranges, a problem counts.
+fn home_statuses(shards: &Shards) -> BTreeMap<&str, &'static str> {
+    let mut all = BTreeMap::new();
+    for (site, status, is_problem) in shards.iter().flat_map(|shard| shard.home_health.statuses()) {
+        if is_problem || !all.contains_key(site) {
+            all.insert(site, status);
+        }
+    }
+    all
+}
+
+/// Returns true if the sites of some range have no home of all keys.
+fn lacks_home(shards: &Shards) -> bool {
+    shards.iter().any(|shard| shard.home_health.is_missing())
+}
+
+/// Returns the problems of all homes, each with its cure.
+pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
+    let mut all: Vec<String> =
+        shards.iter().flat_map(|shard| shard.home_health.problems()).map(str::to_owned).collect();
+    ordered::sort(&mut all);
+    all.dedup();
+    all
+}
+
+/// Returns true if all shards follow their shared log, and the number of bytes that it lacks. Returns `None` without a shared log.
+fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
+    server.global.config.log.as_ref()?;
+    Some((server.shards.iter().all(Shard::follows_shared_log), server.shards.sum(Shard::shared_log_lag)))
+}
+
+/// Returns the reason for which a shard does not follow its shared log.
+pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
+    server.global.config.log.as_ref()?;
+    let shard = server.shards.iter().find(|shard| !shard.follows_shared_log())?;
+    let reason = shard.logger.latest(SHARED_LOG).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
+    Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
+}
+
+/// Returns the error reply that says why the server is not ready. The data of a read replica without its log can be of any age.
+pub(crate) fn unreadiness(server: &Server) -> Option<String> {
+    let shard = server.shards.first();
+    let is_read_replica = shard.site.only_reads();
+    let staleness = shared_log_problem(server).filter(|_| is_read_replica);
+    staleness.map(|problem| format!("LOADING {problem}")).or(shard.refusal(
+        &server.global.config,
+        !is_read_replica,
+        false,
+    ))
+}
+
+/// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.
+fn clock_error(shards: &Shards) -> Option<i64> {
+    shards.iter().find_map(|shard| shard.site.clock().error)
+}
+
+/// Returns the linked sites, each with true if its clock is wrong.
+fn peer_clocks(shards: &Shards) -> BTreeMap<NodeName, bool> {
+    let mut all = BTreeMap::new();
+    for site in shards.iter().map(|shard| &shard.site) {
+        for (name, _) in site.peers().filter(|(_, peer)| peer.is_linked()) {
+            *all.entry(name).or_default() |= site.has_wrong_clock(name);
+        }
+    }
+    all
+}

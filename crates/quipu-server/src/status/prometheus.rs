@@ -1,16 +1,18 @@
 //! The metrics for Prometheus.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
 use quipu_site::{Peer, Wal};
 use quipu_store::Policy;
 
-use crate::server::{Client, Server};
-use crate::shard::Shard;
+use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, shared_log_state};
+use crate::metrics::command_stats::CommandStats;
+use crate::metrics::process::cpu_time;
+use crate::registry::client::Client;
+use crate::server::Server;
+use crate::server::shards::Shards;
 use crate::small_map::SmallMap;
-use crate::status::info::processor_time;
-use crate::status::memory::used_memory;
 
 /// The answer to scrapers on other machines.
 const MOVED: &str = "This port does not serve metrics to other machines.\n\
@@ -18,7 +20,7 @@ const MOVED: &str = "This port does not serve metrics to other machines.\n\
 
 /// Responds to a scraper that has connected to the port for clients.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
-    let (status, text) = if server.has_open_metrics || is_local(&client.address) {
+    let (status, text) = if server.startup.has_open_metrics || is_local(&client.address) {
         ("200 OK", text(server))
     } else {
         ("401 Unauthorized", MOVED.to_owned())
@@ -35,158 +37,191 @@ fn is_local(address: &str) -> bool {
 /// Number of ranges in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
-/// Returns all metrics as text.
-pub(crate) fn text(server: &mut Server) -> String {
-    server.usage.settle();
-    let mut text = String::new();
-    let lookups = server.lookups();
-    let size = |shard: &Shard| shard.wal.end() - shard.wal.begin();
-    let is_writable = server.shards().all(|shard| shard.wal.disk().problem().is_none());
-    let starts = server.shards().map(|shard| shard.site.store.starts()).max();
-    let is_ready = !server.shards().any(|shard| shard.site.is_loading());
-    for (name, kind, help, value) in [
-        ("quipu_commands_total", "counter", "Commands executed", server.stats.commands),
-        ("quipu_connections_total", "counter", "Connections accepted", server.stats.connections),
-        ("quipu_connections_refused_total", "counter", "Connections refused", server.stats.refused),
-        ("quipu_connected_clients", "gauge", "Connected clients", server.clients.len() as u64),
-        (
-            "quipu_blocked_clients",
-            "gauge",
-            "Clients waiting in a blocking command",
-            server.sum(|shard| shard.blocked.len() as u64),
-        ),
-        ("quipu_keys", "gauge", "Keys visible to clients", server.sum(|shard| shard.site.store.len() as u64)),
-        ("quipu_memory_bytes", "gauge", "Memory in use", used_memory(server)),
-        ("quipu_memory_limit_bytes", "gauge", "Maximum memory, or 0 for no limit", server.config.max_memory),
-        ("quipu_keys_found_total", "counter", "Keyspace hits of read commands", lookups.found),
-        ("quipu_keys_missed_total", "counter", "Keyspace misses of read commands", lookups.missed),
-        ("quipu_keys_expired_total", "counter", "Expired keys", lookups.expired),
-        ("quipu_keys_evicted_total", "counter", "Keys evicted at the memory limit", lookups.evicted),
-        (
-            "quipu_evicts",
-            "gauge",
-            "1 if an eviction policy is set",
-            u64::from(server.site.store.policy().0 != Policy::None),
-        ),
-        ("quipu_input_bytes_total", "counter", "Bytes received from clients", server.stats.input),
-        ("quipu_output_bytes_total", "counter", "Bytes sent to clients", server.stats.output),
-        ("quipu_errors_total", "counter", "Error replies", server.usage.errors()),
-        ("quipu_starts", "gauge", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
-        ("quipu_log_bytes", "gauge", "Size of the write-ahead log", server.sum(size)),
-        ("quipu_log_writable", "gauge", "1 if the write-ahead log is writable", u64::from(is_writable)),
-        ("quipu_ready", "gauge", "0 while the site is loading a snapshot", u64::from(is_ready)),
-    ] {
-        head(&mut text, name, kind, help);
-        let _ = writeln!(text, "{name} {value}");
+/// A page in the text format of Prometheus. Writing to a string does not fail.
+#[derive(Default)]
+struct Page(String);
+
+impl Page {
+    fn head(&mut self, name: &str, kind: &str, help: &str) {
+        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
-    head(
-        &mut text,
-        "quipu_main_thread_seconds_total",
-        "counter",
-        "CPU time of the thread that executes commands",
-    );
-    let time: f64 = processor_time("thread-self").iter().sum();
-    let _ = writeln!(text, "quipu_main_thread_seconds_total {time:.2}");
-    faults(server, &mut text);
-    calls(server, &mut text);
-    durations(server, &mut text);
-    links(server, &mut text);
-    homes(server, &mut text);
-    server.write_clock_metrics(&mut text);
-    text
+
+    /// Writes a metric without labels. It is a counter if its name says so.
+    fn metric(&mut self, name: &str, help: &str, value: &dyn Display) {
+        self.head(name, kind_of(name), help);
+        let _ = writeln!(self.0, "{name} {value}");
+    }
+
+    /// Writes a metric with one label, which has a value for each sample.
+    fn labelled(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        samples: &mut dyn Iterator<Item = (&str, String)>,
+    ) {
+        self.head(name, kind_of(name), help);
+        for (of, value) in samples {
+            let _ = writeln!(self.0, "{name}{{{label}=\"{}\"}} {value}", escaped(of));
+        }
+    }
 }
 
-/// Writes the counters of events that also leave a warning in the log.
-fn faults(server: &Server, text: &mut String) {
-    let stats = &server.stats;
-    let disk_errors = server.sum(|shard| shard.wal.disk().errors());
+fn kind_of(name: &str) -> &'static str {
+    if name.ends_with("_total") { "counter" } else { "gauge" }
+}
+
+fn flag(is_set: bool) -> String {
+    u8::from(is_set).to_string()
+}
+
+/// Returns all metrics as text.
+pub(crate) fn text(server: &mut Server) -> String {
+    server.command_stats.settle();
+    let mut page = Page::default();
+    totals(server, &mut page);
+    calls(&server.command_stats, &mut page);
+    replication(server, &mut page);
+    clocks(&server.shards, &mut page);
+    page.0
+}
+
+fn totals(server: &Server, page: &mut Page) {
+    let Server { shards, global, .. } = server;
+    let lookups = lookups(shards);
+    let clients = global.clients.counts();
+    let (dropped, disconnected) = global.channels.losses();
+    let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
+    let is_writable = shards.iter().all(|shard| shard.wal.disk().problem().is_none());
+    let is_ready = !shards.iter().any(|shard| shard.site.is_loading());
+    let evicts = shards.first().site.store.eviction.policy().0 != Policy::None;
     for (name, help, value) in [
-        ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", stats.evicted_clients),
+        ("quipu_commands_total", "Commands executed", global.stats.commands),
+        ("quipu_connections_total", "Connections accepted", clients.received),
+        ("quipu_connections_refused_total", "Connections refused", clients.rejected),
+        ("quipu_connected_clients", "Connected clients", global.clients.len() as u64),
+        (
+            "quipu_blocked_clients",
+            "Clients waiting in a blocking command",
+            shards.sum(|shard| shard.requests.blocked_clients() as u64),
+        ),
+        ("quipu_keys", "Keys visible to clients", shards.sum(|shard| shard.site.store.len() as u64)),
+        ("quipu_memory_bytes", "Memory in use", shards.first().used_memory(global)),
+        ("quipu_memory_limit_bytes", "Maximum memory, or 0 for no limit", global.config.max_memory),
+        ("quipu_keys_found_total", "Keyspace hits of read commands", lookups.found),
+        ("quipu_keys_missed_total", "Keyspace misses of read commands", lookups.missed),
+        ("quipu_keys_expired_total", "Expired keys", lookups.expired),
+        ("quipu_keys_evicted_total", "Keys evicted at the memory limit", lookups.evicted),
+        ("quipu_evicts", "1 if an eviction policy is set", evicts.into()),
+        ("quipu_input_bytes_total", "Bytes received from clients", global.stats.input),
+        ("quipu_output_bytes_total", "Bytes sent to clients", global.stats.output),
+        ("quipu_errors_total", "Error replies", server.command_stats.errors()),
+        ("quipu_starts", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
+        (
+            "quipu_log_bytes",
+            "Size of the write-ahead log",
+            shards.sum(|shard| shard.wal.end() - shard.wal.begin()),
+        ),
+        ("quipu_log_writable", "1 if the write-ahead log is writable", is_writable.into()),
+        ("quipu_ready", "0 while the site is loading a snapshot", is_ready.into()),
+        ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", clients.evicted),
         (
             "quipu_output_limit_disconnections_total",
             "Clients disconnected at client-output-buffer-limit",
-            stats.output_limit_disconnections,
+            clients.over_output_limit,
         ),
-        ("quipu_disk_errors_total", "Failed writes, syncs and snapshots", disk_errors),
-        ("quipu_panics_total", "Commands that panicked", stats.panics),
+        (
+            "quipu_disk_errors_total",
+            "Failed writes, syncs and snapshots",
+            shards.sum(|shard| shard.wal.disk().errors()),
+        ),
+        ("quipu_panics_total", "Commands that panicked", global.stats.panics),
+        ("quipu_pubsub_dropped_total", "Messages not delivered to a subscriber or a site", dropped),
+        ("quipu_pubsub_disconnected_total", "Subscriptions ended after a possible loss", disconnected),
     ] {
-        head(text, name, "counter", help);
-        let _ = writeln!(text, "{name} {value}");
+        page.metric(name, help, &value);
     }
+    let time = format!("{:.2}", cpu_time("thread-self").iter().sum::<f64>());
+    page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands", &time);
 }
 
-/// Writes the state of the other sites, and of the log that all share.
-fn links(server: &mut Server, text: &mut String) {
-    let (dropped, disconnected) = server.channels.losses();
-    head(text, "quipu_pubsub_dropped_total", "counter", "Messages not delivered to a subscriber or a site");
-    let _ = writeln!(text, "quipu_pubsub_dropped_total {dropped}");
-    head(text, "quipu_pubsub_disconnected_total", "counter", "Subscriptions ended after a possible loss");
-    let _ = writeln!(text, "quipu_pubsub_disconnected_total {disconnected}");
-    let members = members(server);
-    head(text, "quipu_peer_up", "gauge", "1 if the site is linked");
-    for Member { site, is_up, .. } in &members {
-        let _ = writeln!(text, "quipu_peer_up{{site=\"{site}\"}} {}", u8::from(*is_up));
-    }
-    head(text, "quipu_peer_lag_bytes", "gauge", "Replication lag: bytes that a site has not acknowledged");
-    for Member { site, lag, .. } in &members {
-        let _ = writeln!(text, "quipu_peer_lag_bytes{{site=\"{site}\"}} {lag}");
-    }
-    if let Some((is_up, lag)) = server.shared_logs() {
-        head(text, "quipu_shared_log_up", "gauge", "1 if the shared log is reachable");
-        let _ = writeln!(text, "quipu_shared_log_up {}", u8::from(is_up));
-        head(text, "quipu_shared_log_lag_bytes", "gauge", "Bytes not yet appended to the shared log");
-        let _ = writeln!(text, "quipu_shared_log_lag_bytes {lag}");
-        head(
-            text,
-            "quipu_shared_log_failures_total",
-            "counter",
-            "Lost or silent connections to the shared log",
-        );
-        let _ = writeln!(text, "quipu_shared_log_failures_total {}", server.stats.shared_log_failures);
-    }
-}
-
-/// Writes the state of the homes.
-fn homes(server: &Server, text: &mut String) {
-    head(text, "quipu_home_up", "gauge", "0 if a home is unreachable, catching up, or cannot write its log");
-    for (site, status) in server.home_statuses() {
-        let _ = writeln!(text, "quipu_home_up{{site=\"{}\"}} {}", escaped(site), u8::from(status == "up"));
-    }
-    head(text, "quipu_home_missing", "gauge", "1 if the cluster has several sites and no home");
-    let _ = writeln!(text, "quipu_home_missing {}", u8::from(server.lacks_home()));
-}
-
-/// Writes the number of calls of each command, and their time.
-fn calls(server: &Server, text: &mut String) {
-    head(text, "quipu_calls_total", "counter", "Calls of a command");
-    for calls in server.usage.commands() {
-        let _ = writeln!(text, "quipu_calls_total{{command=\"{}\"}} {}", calls.name, calls.count);
-    }
-    head(text, "quipu_call_seconds_total", "counter", "Time spent in a command, estimated from a sample");
-    for calls in server.usage.commands() {
-        let seconds = calls.micros() / 1e6;
-        let _ = writeln!(text, "quipu_call_seconds_total{{command=\"{}\"}} {seconds:.6}", calls.name);
-    }
-}
-
-/// Writes how long the timed calls of each command took.
-fn durations(server: &Server, text: &mut String) {
+/// Writes the number of calls of each command, their time, and how long the timed ones took.
+fn calls(stats: &CommandStats, page: &mut Page) {
     const NAME: &str = "quipu_call_duration_seconds";
-    head(text, NAME, "histogram", "Duration of timed calls: all slow calls, and a sample of the fast ones");
-    for calls in server.usage.commands() {
-        let (command, (timed, seconds)) = (calls.name, calls.timed());
+    let counts = &mut stats.commands().map(|calls| (calls.name, calls.count.to_string()));
+    page.labelled("quipu_calls_total", "Calls of a command", "command", counts);
+    let times = &mut stats.commands().map(|calls| (calls.name, format!("{:.6}", calls.micros() / 1e6)));
+    page.labelled(
+        "quipu_call_seconds_total",
+        "Time spent in a command, estimated from a sample",
+        "command",
+        times,
+    );
+    page.head(NAME, "histogram", "Duration of timed calls: all slow calls, and a sample of the fast ones");
+    for calls in stats.commands() {
+        let command = calls.name;
+        let (timed, seconds) = calls.timed();
         for micros in (0..BUCKETS).map(|at| f64::from(1 << (2 * at))) {
-            let (end, within) = (micros / 1e6, calls.within(micros));
-            let _ = writeln!(text, "{NAME}_bucket{{command=\"{command}\",le=\"{end}\"}} {within}");
+            let end = micros / 1e6;
+            let _ = writeln!(
+                page.0,
+                "{NAME}_bucket{{command=\"{command}\",le=\"{end}\"}} {}",
+                calls.within(micros)
+            );
         }
-        let _ = writeln!(text, "{NAME}_bucket{{command=\"{command}\",le=\"+Inf\"}} {timed}");
-        let _ = writeln!(text, "{NAME}_sum{{command=\"{command}\"}} {seconds:.9}");
-        let _ = writeln!(text, "{NAME}_count{{command=\"{command}\"}} {timed}");
+        let _ = writeln!(page.0, "{NAME}_bucket{{command=\"{command}\",le=\"+Inf\"}} {timed}");
+        let _ = writeln!(page.0, "{NAME}_sum{{command=\"{command}\"}} {seconds:.9}");
+        let _ = writeln!(page.0, "{NAME}_count{{command=\"{command}\"}} {timed}");
     }
 }
 
-pub(crate) fn head(text: &mut String, name: &str, kind: &str, help: &str) {
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+/// Writes the state of the other sites, of the shared log, and of the homes.
+fn replication(server: &Server, page: &mut Page) {
+    let members = members(&server.shards);
+    let states = &mut members.iter().map(|member| (&*member.site, flag(member.is_up)));
+    page.labelled("quipu_peer_up", "1 if the site is linked", "site", states);
+    let lags = &mut members.iter().map(|member| (&*member.site, member.lag.to_string()));
+    page.labelled(
+        "quipu_peer_lag_bytes",
+        "Replication lag: bytes that a site has not acknowledged",
+        "site",
+        lags,
+    );
+    if let Some((is_up, lag)) = shared_log_state(server) {
+        page.metric("quipu_shared_log_up", "1 if the shared log is reachable", &flag(is_up));
+        page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log", &lag);
+        let failures = &server.global.stats.shared_log_failures;
+        page.metric(
+            "quipu_shared_log_failures_total",
+            "Lost or silent connections to the shared log",
+            failures,
+        );
+    }
+    let homes =
+        &mut home_statuses(&server.shards).into_iter().map(|(site, status)| (site, flag(status == "up")));
+    page.labelled(
+        "quipu_home_up",
+        "0 if a home is unreachable, catching up, or cannot write its log",
+        "site",
+        homes,
+    );
+    page.metric(
+        "quipu_home_missing",
+        "1 if the cluster has several sites and no home",
+        &flag(lacks_home(&server.shards)),
+    );
+}
+
+fn clocks(shards: &Shards, page: &mut Page) {
+    let error = clock_error(shards);
+    page.metric("quipu_clock_ok", "0 while the site ignores its host's clock", &flag(error.is_none()));
+    let skew = error.unwrap_or(0) as f64 / 1000.0;
+    page.metric("quipu_clock_skew_seconds", "Time by which the ignored clock is ahead", &skew);
+    let faults = shards.sum(|shard| shard.site.clock().faults);
+    page.metric("quipu_clock_faults_total", "Times that the host's clock was found wrong", &faults);
+    let peers = peer_clocks(shards);
+    let peers = &mut peers.iter().map(|(name, is_wrong)| (name.as_str(), flag(!is_wrong)));
+    page.labelled("quipu_peer_clock_ok", "0 if the clock of a linked site is wrong", "site", peers);
 }
 
 /// Another site. A member that was not linked since the start may lack the whole log.
@@ -197,16 +232,16 @@ struct Member {
 }
 
 /// Returns the other sites. Of several ranges, the worst state counts.
-fn members(server: &mut Server) -> Vec<Member> {
+fn members(shards: &Shards) -> Vec<Member> {
     let mut all: SmallMap<String, Member> = SmallMap::new();
     // A server that only reads needs no links.
-    for shard in server.shards_mut().filter(|shard| !shard.site.only_reads()) {
+    for shard in shards.iter().filter(|shard| !shard.site.only_reads()) {
         let (begin, end, own) = (shard.wal.begin(), shard.wal.end(), shard.site.name());
         for name in shard.site.members().into_keys().filter(|name| name != own.as_str()) {
             let peer = shard.site.peer(name.as_str().into());
             let known = peer.map_or(begin, |peer| peer.known().max(begin));
             let (is_up, lag) = (peer.is_some_and(Peer::is_linked), end - known.min(end));
-            let new = || Member { site: escaped(&name), is_up, lag };
+            let new = || Member { site: name.clone(), is_up, lag };
             let member = all.get_or_insert_with(name.clone(), new);
             (member.is_up, member.lag) = (member.is_up && is_up, member.lag.max(lag));
         }

@@ -82,14 +82,15 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
         written => written.err(),
     };
-    match identify(&writer, snapshot, content.store.directory(), config) {
-        Ok(numbers) => content.store.set_directories(numbers),
+    match identify(&writer, snapshot, content.store.directories.own(), config) {
+        Ok(numbers) => content.store.directories.set_own(numbers),
         // Without a number the site adds to no stock.
-        Err(error) if is_full(&error) => content.store.set_directories(Vec::new()),
+        Err(error) if is_full(&error) => content.store.directories.set_own(Vec::new()),
         Err(error) => return Err(failed(dir)(error)),
     }
-    let is_behind =
-        is_torn || content.store.directory() == 0 || data_dir::is_behind(&files).map_err(failed(dir))?;
+    let is_behind = is_torn
+        || content.store.directories.own() == 0
+        || data_dir::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
     let log = FileWal::new(files, end, disk);

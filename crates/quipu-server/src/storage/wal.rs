@@ -8,7 +8,7 @@ use std::io;
 
 use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, records};
 use quipu_site::{Entry, Wal};
-use quipu_store::{Frame, keys_of, lean};
+use quipu_store::{Frame, keys_of, ordered};
 
 use crate::storage::compaction::Chore;
 use crate::storage::disk::Disk;
@@ -100,7 +100,7 @@ impl FileWal {
     pub(crate) fn unwritten_keys(&self) -> BTreeSet<Vec<u8>> {
         let written = self.disk.written();
         let frames = self.recent.iter().filter(|kept| kept.next > written);
-        lean::collect(frames.flat_map(|kept| keys_of(&kept.frame.bytes).0))
+        ordered::collect(frames.flat_map(|kept| keys_of(&kept.frame.bytes).0))
     }
 
     /// Deletes the files before a position.

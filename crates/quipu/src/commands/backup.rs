@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use quipu_server::migration::backup;
+use quipu_server::backup;
 
 use crate::exit::Exit;
 use crate::terminal::{LiveLine, say};

@@ -56,17 +56,17 @@ pub(super) fn genpass(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
 }
 
 pub(super) fn users(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let names: Vec<&str> = server.acl.users.iter().map(|(name, _)| &**name).collect();
+    let names: Vec<&str> = server.acl.users().iter().map(|(name, _)| &**name).collect();
     texts(&mut session.out, &names);
 }
 
 /// Lists the users as a file has them.
 pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    texts(&mut session.out, &server.acl.users.text().lines().collect::<Vec<_>>());
+    texts(&mut session.out, &server.acl.users().text().lines().collect::<Vec<_>>());
 }
 
 pub(super) fn getuser(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match server.acl.users.get(&String::from_utf8_lossy(arguments[0])) {
+    match server.acl.users().get(&String::from_utf8_lossy(arguments[0])) {
         Some(user) => show(user, &mut session.out),
         None => session.out.null(),
     }
@@ -108,9 +108,9 @@ pub(super) fn setuser(server: &mut Server, session: &mut Session, arguments: &[&
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
         return session.out.error("ERR Usernames can't contain spaces or null characters");
     }
-    let mut user = server.acl.users.get(name).cloned().unwrap_or_else(|| User::new(catalog()));
+    let mut user = server.acl.users().get(name).cloned().unwrap_or_else(|| User::new(catalog()));
     let result = user.apply_all(rules).map_err(|problem| format!("ERR {problem}"));
-    match result.and_then(|()| server.store_users(&[(name, Some(&user))])) {
+    match result.and_then(|()| server.store_users(session.range(), &[(name, Some(&user))])) {
         Ok(()) => {
             session.note_write(server);
             session.out.status("OK");
@@ -125,14 +125,14 @@ pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]
     if names.iter().any(|name| name == DEFAULT) {
         return session.out.error("ERR The 'default' user cannot be removed");
     }
-    let users = Arc::clone(&server.acl.users);
+    let users = Arc::clone(server.acl.users());
     let found = names.iter().filter(|name| users.get(name).is_some()).count();
     // Another range can still have a user that is unknown here.
-    match server.store_users(&names.iter().map(|name| (&**name, None)).collect::<Vec<_>>()) {
+    match server.store_users(session.range(), &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>()) {
         Ok(()) => {
             session.note_write(server);
             session.out.integer(count(found));
-            if server.acl.users.get(&session.client.user.borrow()).is_none() {
+            if server.acl.users().get(&session.client.user.borrow()).is_none() {
                 session.after = After::Close;
             }
         }
@@ -154,7 +154,7 @@ pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]
     match max {
         Some(max) => {
             let max = usize::try_from(max).unwrap_or(0);
-            server.acl.log.show(max, server.site.store.now(), &mut session.out);
+            server.acl.log.show(max, server.now(), &mut session.out);
         }
         None => session.out.error(super::NOT_INTEGER),
     }
@@ -163,7 +163,7 @@ pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]
 /// `ACL DRYRUN user command [argument ...]`: says whether a user may run a command.
 pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let (name, args) = (String::from_utf8_lossy(arguments[0]), &arguments[1..]);
-    if server.acl.users.get(&name).is_none() {
+    if server.acl.users().get(&name).is_none() {
         return session.out.error(&format!("ERR User '{name}' not found"));
     }
     let Some(command) = find(args) else {
@@ -173,7 +173,7 @@ pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[
         return session.out.error(&command.misuse());
     }
     let arg = |at: usize| String::from_utf8_lossy(args[at]);
-    let problem = match server.acl.users.denial(&name, command, args) {
+    let problem = match server.acl.users().denial(&name, command, args) {
         None => return session.out.status("OK"),
         Some((Denial::Command, name)) => format!("run the '{name}' command"),
         Some((Denial::Key(at), _)) => format!("access the '{}' key", arg(at)),
@@ -184,8 +184,8 @@ pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[
 
 /// Replaces the users of all sites by those of the file.
 pub(super) fn load(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Some(path) = server.config.acl_file.clone() else { return session.out.error(NO_FILE) };
-    match server.load_users(&path) {
+    let Some(path) = server.global.config.acl_file.clone() else { return session.out.error(NO_FILE) };
+    match server.load_users(session.range(), &path) {
         Ok(()) => {
             session.note_write(server);
             session.out.status("OK");
@@ -198,14 +198,14 @@ pub(super) fn load(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Writes the users to the file.
 pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Some(path) = server.config.acl_file.clone() else { return session.out.error(NO_FILE) };
-    match server.save_users(&path) {
+    let Some(path) = server.global.config.acl_file.clone() else { return session.out.error(NO_FILE) };
+    match server.save_users(session.range(), &path) {
         Ok(()) => {
             session.note_write(server);
             session.out.status("OK");
         }
         Err(error) => {
-            server.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
+            server.global.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
             session.out.error("ERR There was an error trying to save the ACLs. Please check the server logs for more information");
         }
     }

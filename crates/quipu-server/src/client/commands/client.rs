@@ -7,8 +7,8 @@ use quipu_store::Output;
 
 use super::{NOT_INTEGER, SYNTAX, integer, is, wrong_subcommand};
 use crate::client::session::{After, Session, Silence};
-use crate::server::{Block, Client, Server};
-use crate::status::info;
+use crate::registry::client::{Block, Client};
+use crate::server::Server;
 
 /// The maximum length of the name of a client or its library. The slow log and the ACL log keep copies.
 const MAX_NAME: usize = 4096;
@@ -87,14 +87,14 @@ pub(super) fn pause(server: &mut Server, session: &mut Session, arguments: &[&[u
         None => session.out.error("ERR timeout is not an integer or out of range"),
         Some(Err(_)) => session.out.error("ERR timeout is negative"),
         Some(Ok(millis)) => {
-            server.pause(millis, is_for_all);
+            server.global.pause.extend(millis, is_for_all);
             session.out.status("OK");
         }
     }
 }
 
 pub(super) fn unpause(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.resume();
+    server.global.pause.resume();
     session.out.status("OK");
 }
 
@@ -108,7 +108,7 @@ pub(super) fn unblock(server: &mut Server, session: &mut Session, arguments: &[&
         _ => return session.out.error(&wrong_subcommand("CLIENT", "UNBLOCK")),
     };
     let Some(id) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
-    let client = u64::try_from(id).ok().and_then(|id| server.clients.get(&id));
+    let client = u64::try_from(id).ok().and_then(|id| server.global.clients.get(id));
     let waiting = client.filter(|client| client.block.get() == Block::Waits);
     if let Some(client) = waiting {
         client.block.set(block);
@@ -135,7 +135,7 @@ pub(super) fn reply(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) 
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let line = info::client(server, &session.client);
+    let line = server.describe_client(&session.client);
     session.out.text(line.as_bytes());
 }
 
@@ -155,8 +155,8 @@ pub(super) fn list(server: &mut Server, session: &mut Session, arguments: &[&[u8
         }
         _ => return session.out.error(SYNTAX),
     }
-    let clients = server.clients.values().filter(|client| filter.fits(client));
-    let lines: String = clients.map(|client| info::client(server, client)).collect();
+    let clients = server.global.clients.iter().filter(|client| filter.fits(client));
+    let lines: String = clients.map(|client| server.describe_client(client)).collect();
     session.out.text(lines.as_bytes());
 }
 
@@ -175,14 +175,12 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, arguments: &[&[u8
         Err(problem) => return session.out.error(&problem),
     };
     let ended: Vec<Rc<Client>> =
-        server.clients.values().filter(|client| filter.fits(client)).cloned().collect();
+        server.global.clients.iter().filter(|client| filter.fits(client)).cloned().collect();
     for client in &ended {
         if client.id == session.client.id {
             session.after = After::Close;
         } else {
-            // The client leaves the list at once. Its connection ends in its next turn.
-            server.clients.remove(&client.id);
-            client.killed.notify_one();
+            server.global.clients.kill(client.id);
         }
     }
     match (is_old_form, ended.len()) {
@@ -238,7 +236,7 @@ impl ClientFilter {
                 () if is(option, "type") => filter.kind = Some(ClientKind::parse(value)?),
                 () if is(option, "addr") => filter.address = Some(text),
                 () if is(option, "laddr") => filter.local = Some(text),
-                () if is(option, "user") && server.acl.users.get(&text).is_none() => {
+                () if is(option, "user") && server.acl.users().get(&text).is_none() => {
                     return Err(format!("ERR No such user '{text}'"));
                 }
                 () if is(option, "user") => filter.user = Some(text),
@@ -251,8 +249,7 @@ impl ClientFilter {
     }
 
     fn fits(&self, client: &Client) -> bool {
-        let state = client.state.get();
-        let kind = if state.names + state.patterns > 0 { ClientKind::Subscriber } else { ClientKind::Normal };
+        let kind = if client.is_subscriber() { ClientKind::Subscriber } else { ClientKind::Normal };
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.kind.is_none_or(|wanted| wanted == kind)
             && self.address.as_ref().is_none_or(|address| *address == client.address)

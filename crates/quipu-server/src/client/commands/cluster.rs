@@ -6,8 +6,10 @@ use quipu_store::Output;
 
 use super::count;
 use crate::client::session::Session;
-use crate::cluster::{Node, Range, SLOTS, slot};
+use crate::cluster::Ranges;
+use crate::cluster::route::Node;
 use crate::server::Server;
+use crate::slots::{Range, SLOTS, slot};
 
 const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
@@ -23,11 +25,11 @@ pub(super) fn refused(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 /// Returns the ranges with their servers. If the keys are not spread, replies with the error of a Redis without a cluster, after which
 /// clients send all commands to this server.
 fn nodes(server: &Server, session: &mut Session) -> Option<Vec<(Range, Vec<Node>)>> {
-    if server.ranges.is_none() {
+    let nodes = server.ranges.as_ref().map(|ranges| ranges.nodes(&session.client));
+    if nodes.is_none() {
         session.out.error(NO_CLUSTER);
-        return None;
     }
-    Some(server.nodes(&session.client))
+    nodes
 }
 
 /// Writes the first and the last slot of a range.
@@ -163,7 +165,7 @@ pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// `CLUSTER MYID`.
 pub(super) fn myid(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    match server.node_id() {
+    match server.ranges.as_ref().map(Ranges::node_id) {
         Some(id) => session.out.bulk(id.as_bytes()),
         None => session.out.error(NO_CLUSTER),
     }

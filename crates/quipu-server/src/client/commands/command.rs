@@ -10,7 +10,7 @@ use crate::client::session::Session;
 use crate::server::Server;
 
 /// Returns the commands without their subcommands.
-fn commands() -> Vec<&'static CommandSpec> {
+pub(crate) fn commands() -> Vec<&'static CommandSpec> {
     specs().filter(|spec| !spec.has(flag::SUBCOMMAND)).collect()
 }
 

@@ -59,12 +59,12 @@ pub(super) fn set(server: &mut Server, session: &mut Session, arguments: &[&[u8]
     // A certificate and its key can change only together.
     let of_tls = before.iter().map(|(name, _)| name.clone()).find(|name| name.starts_with("tls-"));
     if let Some(name) = of_tls
-        && let Err(reason) = server.reload_tls()
+        && let Err(reason) = server.reload_certificates()
     {
         restore(server, before);
         return session.out.error(&failed(&name, reason));
     }
-    server.changed_settings.extend(before.into_iter().map(|(name, _)| name));
+    server.tunables.changed.extend(before.into_iter().map(|(name, _)| name));
     session.out.status("OK");
 }
 
@@ -79,19 +79,20 @@ pub(crate) fn set_all(server: &mut Server, settings: &[(String, String)]) -> Res
 }
 
 pub(super) fn resetstat(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.stats = Stats::default();
-    server.usage.reset();
-    server.site.store.forget_lookups();
+    server.global.stats = Stats::default();
+    server.command_stats.reset();
+    server.global.clients.reset_counts();
+    session.store(server).forget_lookups();
     session.out.status("OK");
 }
 
 /// Writes the settings that clients have changed into the file given by `--config`.
 pub(super) fn rewrite(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Some(file) = &server.config.file else {
+    let Some(file) = &server.global.config.file else {
         return session.out.error("ERR The server is running without a config file");
     };
     let current = |name: &String| Some((name.clone(), read(server, name)?));
-    let settings: Vec<_> = server.changed_settings.iter().filter_map(current).collect();
+    let settings: Vec<_> = server.tunables.changed.iter().filter_map(current).collect();
     match (file.write)(&file.path, &settings) {
         Ok(()) => session.out.status("OK"),
         Err(error) => session.out.error(&format!("ERR Rewriting config file: {error}")),

@@ -29,17 +29,17 @@ pub(super) fn echo(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
 pub(super) fn select(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let Some(database) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
     let database = usize::try_from(database).unwrap_or(usize::MAX);
-    if let Err(problem) = server.site.store.select(database) {
+    if let Err(problem) = session.store(server).database(database) {
         return session.out.error(problem);
     }
-    server.site.store.select_all();
+
     session.database = database;
     session.show_state();
     session.out.status("OK");
 }
 
 pub(super) fn time(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let now = server.site.store.now();
+    let now = server.now();
     session.out.array(2);
     session.out.bulk((now / 1000).to_string().as_bytes());
     session.out.bulk((now % 1000 * 1000).to_string().as_bytes());
@@ -47,18 +47,13 @@ pub(super) fn time(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// `INFO [section ...]`.
 pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) {
-    server.find_upstream();
-    // The store belongs to a script until it ends.
-    if !server.has_script() {
-        server.measure_queues();
-    }
     let text = info::text(server, sections);
     session.out.text(text.as_bytes());
 }
 
 /// `BGREWRITEAOF`: takes a snapshot of each shard, which compacts its write-ahead log.
 pub(super) fn bgrewriteaof(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.shards_mut().for_each(|shard| shard.site.request_snapshot());
+    server.shards.iter_mut().for_each(|shard| shard.site.request_snapshot());
     session.out.status("Background append only file rewriting started");
 }
 
@@ -101,38 +96,36 @@ pub(super) fn reset(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 /// `AUTH [username] password`.
 pub(super) fn auth(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let (user, password) = match arguments {
-        [_] if server.acl.users.is_open() => {
+        [_] if server.acl.users().is_open() => {
             return session.out.error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?");
         }
         [password] => (DEFAULT.as_bytes(), *password),
         [user, password] => (*user, *password),
         _ => return session.out.error(super::SYNTAX),
     };
-    match session.log_in(server, user, password, b"AUTH") {
+    match log_in(session, server, user, password, b"AUTH") {
         Ok(()) => session.out.status("OK"),
         Err(problem) => session.out.error(problem),
     }
 }
 
-impl Session {
-    /// Makes the client act as a user. `command` is named in the log if the password is wrong.
-    fn log_in(
-        &mut self,
-        server: &mut Server,
-        user: &[u8],
-        password: &[u8],
-        command: &[u8],
-    ) -> Result<(), &'static str> {
-        let name = String::from_utf8_lossy(user).into_owned();
-        if server.acl.users.accept(user, password) {
-            self.client.user.replace(name);
-            self.is_authorized = true;
-            return Ok(());
-        }
-        let context = if self.transaction.is_open() { "multi" } else { "toplevel" };
-        server.note_denial(&self.client, &name, ["auth", context], command);
-        Err("WRONGPASS invalid username-password pair or user is disabled.")
+/// Makes the client act as a user. `command` is named in the log if the password is wrong.
+fn log_in(
+    session: &mut Session,
+    server: &mut Server,
+    user: &[u8],
+    password: &[u8],
+    command: &[u8],
+) -> Result<(), &'static str> {
+    let name = String::from_utf8_lossy(user).into_owned();
+    if server.acl.users().accept(user, password) {
+        session.client.user.replace(name);
+        session.is_authorized = true;
+        return Ok(());
     }
+    let context = if session.transaction.is_open() { "multi" } else { "toplevel" };
+    server.note_denial(&session.client, &name, ["auth", context], command);
+    Err("WRONGPASS invalid username-password pair or user is disabled.")
 }
 
 /// `HELLO [version [AUTH username password] [SETNAME name]]`.
@@ -152,7 +145,7 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
     while let Some((option, more)) = rest.split_first() {
         rest = match more {
             [user, password, more @ ..] if is(option, "auth") => {
-                if let Err(problem) = session.log_in(server, user, password, b"HELLO") {
+                if let Err(problem) = log_in(session, server, user, password, b"HELLO") {
                     return session.out.error(problem);
                 }
                 more

@@ -22,26 +22,32 @@ pub(super) fn restore(server: &mut Server, session: &mut Session, arguments: &[&
 }
 
 fn change(server: &mut Server, session: &mut Session, name: &[u8], arguments: &[&[u8]]) {
-    if let Some(problem) = server.refusal(true, [&b"load"[..], b"restore"].contains(&name)) {
+    if let Some(problem) =
+        session.shard(server).refusal(&server.global.config, true, [&b"load"[..], b"restore"].contains(&name))
+    {
         return session.out.error(&problem);
     }
     let args = [&[b"function", name], arguments].concat();
     if !session.forward_without_keys(server, &args) {
-        server.site.store.function(&args[1..], &mut session.out);
+        quipu_store::run_function_command(session.store(server), &args[1..], &mut session.out);
         session.note_write(server);
     }
 }
 
 pub(super) fn list(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    server.site.store.function(&[&[&b"list"[..]], arguments].concat(), &mut session.out);
+    quipu_store::run_function_command(
+        session.store(server),
+        &[&[&b"list"[..]], arguments].concat(),
+        &mut session.out,
+    );
 }
 
 pub(super) fn dump(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.site.store.function(&[b"dump"], &mut session.out);
+    quipu_store::run_function_command(session.store(server), &[b"dump"], &mut session.out);
 }
 
 pub(super) fn kill(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    match server.kill_script(true) {
+    match server.global.script.kill(true) {
         Ok(()) => session.out.status("OK"),
         Err(problem) => session.out.error(problem),
     }
@@ -49,11 +55,11 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Shows the function that runs, and the numbers of libraries and functions.
 pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (libraries, functions) = server.site.store.functions();
+    let (libraries, functions) = session.store(server).libraries().counts();
     let out = &mut session.out;
     out.map(2);
     out.bulk(b"running_script");
-    if !server.show_function(out) {
+    if !server.global.script.show_function(out) {
         out.null();
     }
     out.bulk(b"engines");

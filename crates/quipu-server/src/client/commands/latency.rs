@@ -13,7 +13,7 @@ fn integer(value: u64) -> i64 {
 
 /// Shows the latest sample of each event, and its longest duration.
 pub(super) fn latest(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let events = server.latency.events();
+    let events = server.global.latency.events();
     session.out.array(events.len());
     for (name, LatencyEvent { samples, longest }) in events {
         let (second, millis) = samples.back().copied().unwrap_or_default();
@@ -26,7 +26,7 @@ pub(super) fn latest(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 }
 
 pub(super) fn history(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
-    let Some((_, event)) = server.latency.find(names[0]) else { return session.out.array(0) };
+    let Some((_, event)) = server.global.latency.find(names[0]) else { return session.out.array(0) };
     session.out.array(event.samples.len());
     for (second, millis) in &event.samples {
         session.out.array(2);
@@ -37,7 +37,7 @@ pub(super) fn history(server: &mut Server, session: &mut Session, names: &[&[u8]
 
 pub(super) fn graph(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
     let graph =
-        server.latency.find(names[0]).map(|(name, event)| event.graph(name, server.site.store.now() / 1000));
+        server.global.latency.find(names[0]).map(|(name, event)| event.graph(name, server.now() / 1000));
     if let Some(Ok(graph)) = graph {
         session.out.text(graph.as_bytes());
     } else {
@@ -47,11 +47,11 @@ pub(super) fn graph(server: &mut Server, session: &mut Session, names: &[&[u8]])
 }
 
 pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.text(server.latency.report().as_bytes());
+    session.out.text(server.global.latency.report().as_bytes());
 }
 
 pub(super) fn reset(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
-    session.out.integer(count(server.latency.reset(names)));
+    session.out.integer(count(server.global.latency.reset(names)));
 }
 
 /// Shows how many calls of each command, or of those that are named, ended within a time. The name of a command with subcommands
@@ -63,7 +63,7 @@ pub(super) fn histogram(server: &mut Server, session: &mut Session, arguments: &
             |wanted: &&[u8]| [name, group].iter().any(|name| wanted.eq_ignore_ascii_case(name.as_bytes()));
         arguments.is_empty() || arguments.iter().any(is)
     };
-    let commands = server.usage.commands().filter(|calls| is_wanted(calls.name));
+    let commands = server.command_stats.commands().filter(|calls| is_wanted(calls.name));
     let commands: Vec<_> =
         commands.map(|calls| (calls, calls.doublings())).filter(|(_, ranges)| !ranges.is_empty()).collect();
     let out = &mut session.out;

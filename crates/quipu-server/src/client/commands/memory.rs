@@ -17,9 +17,10 @@ const SMALL: u64 = 5 << 20;
 
 pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let memory = MemoryUsage::of(server);
-    let (keys, out) = (server.site.store.len() as u64, &mut session.out);
-    let databases: Vec<_> =
-        (0..DATABASES).map(|database| (database, server.site.store.keys_in(database))).collect();
+    let store = &session.shard(server).site.store;
+    let keys = store.len() as u64;
+    let out = &mut session.out;
+    let databases: Vec<_> = (0..DATABASES).map(|database| (database, store.keys_in(database))).collect();
     let databases: Vec<_> = databases.into_iter().filter(|(_, (keys, _))| *keys > 0).collect();
     let net = memory.used.saturating_sub(memory.startup);
     let share = |part: u64, whole: u64| part as f64 * 100.0 / whole.max(1) as f64;
@@ -65,10 +66,13 @@ pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Explains what takes more memory than it should.
 pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (memory, store) = (MemoryUsage::of(server), &server.site.store);
-    let (clients, limit) = (server.clients.len().max(1) as u64, server.config.max_memory);
-    let gone = store.remembered().saturating_sub(store.len());
-    let away = server.site.peers().filter(|(_, peer)| !peer.is_linked()).count();
+    let memory = MemoryUsage::of(server);
+    let site = &session.shard(server).site;
+    let store = &site.store;
+    let clients = server.global.clients.len().max(1) as u64;
+    let limit = server.global.config.max_memory;
+    let gone = store.keys.remembered().saturating_sub(store.len());
+    let away = site.peers().filter(|(_, peer)| !peer.is_linked()).count();
     let findings = [
         (limit > 0 && memory.used > limit / 10 * 9, "Memory is nearly full. Raise --maxmemory, or choose an eviction policy (maxmemory-policy).".to_owned()),
         (memory.peak > memory.used / 2 * 3, format!("Peak memory use was {} MB. Memory returns to the system only after a restart, but is reused for new data.", memory.peak >> 20)),
@@ -89,7 +93,7 @@ pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
 pub(super) fn purge(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.wal.free_frames(u64::MAX);
+    server.shards.iter_mut().for_each(|shard| shard.wal.free_frames(u64::MAX));
     session.out.status("OK");
 }
 

@@ -2,30 +2,41 @@
 
 use std::sync::Arc;
 
+use quipu_site::Wal;
 use quipu_store::Output;
 
-use super::{count, is};
+use super::is;
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
-use crate::migration::{Source, Stage};
+use crate::migration::follow::Target;
+use crate::migration::progress::Stage;
+use crate::migration::source::Source;
+use crate::migration::state::{Following, take_interruption};
 use crate::server::Server;
+
+fn request_save(server: &mut Server, session: &Session) -> u64 {
+    let (shard, _) = session.shard_mut(server);
+    shard.saves.request(&mut shard.site.store)
+}
 
 /// `SAVE`: replies when `dump.rdb` is complete. Other clients are served meanwhile.
 pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let number = server.request_save();
+    let number = request_save(server, session);
     session.wait(server, WaitFor::Saved(number), 0);
 }
 
 /// `BGSAVE [SCHEDULE]`.
 pub(super) fn bgsave(server: &mut Server, session: &mut Session, options: &[&[u8]]) {
     match options {
-        [] if server.saves.is_running() => session.out.error("ERR Background save already in progress"),
+        [] if session.shard(server).saves.is_running() => {
+            session.out.error("ERR Background save already in progress")
+        }
         [] => {
-            server.request_save();
+            request_save(server, session);
             session.out.status("Background saving started");
         }
         [option] if is(option, "schedule") => {
-            server.request_save();
+            request_save(server, session);
             session.out.status("Background saving scheduled");
         }
         _ => session.out.error(super::SYNTAX),
@@ -33,7 +44,7 @@ pub(super) fn bgsave(server: &mut Server, session: &mut Session, options: &[&[u8
 }
 
 pub(super) fn lastsave(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.integer(i64::try_from(server.saves.last).unwrap_or(i64::MAX));
+    session.out.integer(i64::try_from(session.shard(server).saves.last()).unwrap_or(i64::MAX));
 }
 
 /// `SYNC`: sends the content as an RDB file, for `redis-cli --rdb`.
@@ -44,7 +55,7 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
             .out
             .error("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot");
     }
-    let number = server.request_save();
+    let number = request_save(server, session);
     session.wait(server, WaitFor::Sent(number), 0);
 }
 
@@ -73,14 +84,15 @@ pub(super) fn replconf(_: &mut Server, session: &mut Session, arguments: &[&[u8]
 
 /// `REPLICAOF host port` and `REPLICAOF NO ONE`.
 pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+    let shard = server.shards.first();
     if is(arguments[0], "no") && is(arguments[1], "one") {
-        return match &server.following {
+        return match server.global.migration.following() {
             Some(following) => {
-                following.stop();
+                Arc::clone(&following.progress).leave(following.source.clone());
                 let wait_for = WaitFor::Independent(Arc::clone(&following.progress));
                 session.wait(server, wait_for, 0);
             }
-            None => session.out.status(&server.farewell_after_restart()),
+            None => session.out.status(&take_interruption(shard.directory(), &shard.logger)),
         };
     }
     let (host, port) = (String::from_utf8_lossy(arguments[0]).into_owned(), super::integer(arguments[1]));
@@ -88,7 +100,7 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
         return session.out.error("ERR Invalid master port");
     };
     if let Some(following) =
-        server.following.as_ref().filter(|following| following.progress.stage() != Stage::Ended)
+        server.global.migration.following().filter(|following| following.progress.stage() != Stage::Ended)
     {
         let is_same = (&following.source.host, following.source.port) == (&host, port);
         return if is_same {
@@ -97,17 +109,19 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
             session.out.error("ERR this site follows another server: call REPLICAOF NO ONE first");
         };
     }
-    if let Some(problem) = server.refusal(true, true) {
+    if let Some(problem) = shard.refusal(&server.global.config, true, true) {
         return session.out.error(&problem);
     }
-    if server.shards().any(|shard| !shard.site.store.is_empty()) {
+    if server.shards.iter().any(|shard| !shard.site.store.is_empty()) {
         return session
             .out
             .error("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL");
     }
-    let setting = |name: &str| server.tuning.get(name).cloned().unwrap_or_default();
+    let setting = |name: &str| server.tunables.ignored.get(name).cloned().unwrap_or_default();
     let source = Source { host, port, user: setting("masteruser"), password: setting("masterauth") };
-    match server.follow(source) {
+    let held = server.shards.ranges();
+    let target = Target::new(&server.global.config, server.startup.port, &held);
+    match server.global.migration.follow(source, target, held, shard.directory()) {
         Ok(()) => session.out.status("OK"),
         Err(error) => session.out.error(&format!("ERR cannot write to the data directory: {error}")),
     }
@@ -115,32 +129,33 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
 pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    use quipu_site::Wal;
-    if server.site.only_reads() {
-        server.find_upstream();
-        let is_up = server.site.known_to_shared_log().is_some();
-        session.out.array(5);
-        session.out.bulk(b"slave");
-        session.out.bulk(server.upstream.0.as_bytes());
-        session.out.integer(server.upstream.1.into());
-        session.out.bulk(if is_up { b"connected" } else { b"connect" });
-        return session.out.integer(i64::try_from(server.wal.end()).unwrap_or(i64::MAX));
-    }
-    let Some(following) = &server.following else {
-        session.out.array(3);
-        session.out.bulk(b"master");
-        session.out.integer(i64::try_from(server.wal.end()).unwrap_or(i64::MAX));
-        return session.out.array(0);
+    let shard = session.shard(server);
+    let out = &mut session.out;
+    let integer = |offset: u64| i64::try_from(offset).unwrap_or(i64::MAX);
+    let ((host, port), state, offset) = match server.global.migration.following() {
+        _ if shard.site.only_reads() => {
+            let state = if shard.site.known_to_shared_log().is_some() { "connected" } else { "connect" };
+            (shard.upstream(), state, shard.wal.end())
+        }
+        Some(Following { source, progress, .. }) => {
+            let state = match progress.stage() {
+                Stage::Connects | Stage::Ended => "connect",
+                Stage::Snapshots => "sync",
+                Stage::Follows => "connected",
+            };
+            ((source.host.clone(), source.port), state, progress.offset())
+        }
+        None => {
+            out.array(3);
+            out.bulk(b"master");
+            out.integer(integer(shard.wal.end()));
+            return out.array(0);
+        }
     };
-    let (source, progress) = (&following.source, &following.progress);
-    session.out.array(5);
-    session.out.bulk(b"slave");
-    session.out.bulk(source.host.as_bytes());
-    session.out.integer(source.port.into());
-    session.out.bulk(match progress.stage() {
-        Stage::Connects | Stage::Ended => b"connect",
-        Stage::Snapshots => b"sync",
-        Stage::Follows => b"connected",
-    });
-    session.out.integer(count(usize::try_from(progress.offset()).unwrap_or(usize::MAX)));
+    out.array(5);
+    out.bulk(b"slave");
+    out.bulk(host.as_bytes());
+    out.integer(port.into());
+    out.bulk(state.as_bytes());
+    out.integer(integer(offset));
 }

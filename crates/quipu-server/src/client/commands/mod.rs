@@ -11,50 +11,20 @@ mod latency;
 mod memory;
 mod migration;
 mod pubsub;
-pub(crate) mod replay;
+mod replay;
 mod script;
 mod settings;
-mod sites;
+pub(super) mod sites;
 mod slow;
 mod table;
 mod tracking;
 mod transaction;
 
-use quipu_store::{CommandSpec, Output, parse_integer as integer};
+use quipu_store::{Output, parse_integer as integer};
 
 pub(crate) use config::set_all;
-pub(crate) use slow::SlowLog;
 pub(crate) use table::{catalog, find, run, specs};
-pub(crate) use tracking::redirect;
-pub(crate) use transaction::Transaction;
-
-/// A command of the store or of the server.
-#[derive(Clone, Copy)]
-pub(crate) enum Known {
-    Store(&'static CommandSpec),
-    Server(&'static CommandSpec),
-}
-
-impl Known {
-    #[inline]
-    pub(crate) fn find(args: &[&[u8]]) -> Option<Self> {
-        find(args).map(|spec| if spec.is_store() { Self::Store(spec) } else { Self::Server(spec) })
-    }
-
-    #[inline]
-    pub(crate) const fn spec(self) -> &'static CommandSpec {
-        let (Self::Store(spec) | Self::Server(spec)) = self;
-        spec
-    }
-
-    pub(crate) fn of_store(self) -> Option<&'static CommandSpec> {
-        Some(self.spec()).filter(|spec| spec.is_store())
-    }
-
-    pub(crate) const fn name(self) -> &'static str {
-        self.spec().name
-    }
-}
+pub(crate) use transaction::{Queued, Transaction};
 
 /// Writes a list of texts.
 fn texts(out: &mut dyn Output, texts: &[&str]) {
@@ -64,7 +34,7 @@ fn texts(out: &mut dyn Output, texts: &[&str]) {
     }
 }
 
-/// Returns true if the argument is this argument. Case is ignored.
+/// Returns true if an argument is this keyword, in any case.
 fn is(argument: &[u8], arg: &str) -> bool {
     argument.eq_ignore_ascii_case(arg.as_bytes())
 }

@@ -3,48 +3,34 @@
 //! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open. So no signal, crash or
 //! restart leaves keys that never expire.
 
-use quipu_store::{Call, Output, Translation, split_by_key};
+use quipu_store::{Call, CommandSpec, Output, Translation, split_by_key, translate};
 
+use super::find;
 use crate::acl::Occasion;
-use crate::client::commands::Known;
 use crate::client::session::Session;
-use crate::cluster::slot;
-use crate::migration::Following;
+use crate::migration::import::destination;
+use crate::migration::state::MAX_RELEASED;
 use crate::server::Server;
-
-/// Maximum number of held TTLs that a shard examines at a time.
-const MAX_RELEASED: usize = 5000;
+use crate::shard::global::Global;
+use crate::slots::slot;
 
 const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
-
-/// The server's state of migrations, apart from the Redis that it follows now.
-#[derive(Default)]
-pub(crate) struct Migration {
-    /// The ids of the clients that replay commands.
-    replayers: Vec<u64>,
-    /// The Redis that was followed last, for `INFO`.
-    pub(crate) last: Option<Following>,
-    /// True after the first tick.
-    pub(crate) has_started: bool,
-    /// The number of keys that other sites have removed while one of them could evict.
-    pub(crate) removed: u64,
-}
 
 /// `QUIPU.REPLAY BEGIN`, `QUIPU.REPLAY database command [argument ...]` and `QUIPU.REPLAY END`.
 ///
 /// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END` replies 1 if it must be
 /// called again.
 pub(crate) fn replay(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let (here, id) = (session.range, session.client.id);
+    let here = session.range();
     let database = std::str::from_utf8(arguments[0]).ok().and_then(|number| number.parse().ok());
     let result = match (arguments, database) {
         ([arg], _) if arg.eq_ignore_ascii_case(b"begin") => {
-            server.add_replayer(id);
+            add_replayer(server, session);
             Ok(None)
         }
         ([arg], _) if arg.eq_ignore_ascii_case(b"end") => end(server, session).map(Some),
         ([_, args @ ..], Some(database)) if !args.is_empty() => {
-            server.add_replayer(id);
+            add_replayer(server, session);
             let parts = split_by_key(args);
             let results = parts.iter().map(|args| route(server, session, database, args));
             first_error(results).map(|()| None)
@@ -70,17 +56,17 @@ fn first_error(results: impl Iterator<Item = Result<(), String>>) -> Result<(), 
 
 /// Releases some TTLs, unless another client still replays. Returns true if there may be more.
 fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
-    server.migration.replayers.retain(|id| *id != session.client.id);
-    if server.is_replaying() {
+    let Global { migration, clients, .. } = &mut server.global;
+    if migration.retain_replayers(&|id| id != session.client.id && clients.get(id).is_some()) {
         return Ok(false);
     }
     let mut has_more = false;
-    for range in server.held() {
+    for range in server.shards.ranges() {
         session.move_to(server, range);
-        if let Some(problem) = server.refusal(true, false) {
+        if let Some(problem) = session.shard(server).refusal(&server.global.config, true, false) {
             return Err(problem);
         }
-        has_more |= server.site.store.release_expiries(MAX_RELEASED);
+        has_more |= session.store(server).release_expiries(MAX_RELEASED);
         session.note_write(server);
     }
     Ok(has_more)
@@ -88,23 +74,24 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
 
 /// Runs a command in the shard of its keys. The keys of other servers are skipped: each server replays its own.
 fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
-    let Some(all) = server.own_range() else { return run(server, session, database, args) };
-    let command = Known::find(args);
+    let Some(all) = server.global.config.range(0) else { return run(server, session, database, args) };
+    let command = find(args);
     // The commands of newer servers begin with their key.
-    let keys = command
-        .map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.spec().keys_of(args));
+    let keys =
+        command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
     let ranges: Vec<u16> = keys.iter().map(|key| all.of_slot(slot(key)).number).collect();
-    let name = command.map_or("", Known::name);
-    let has_patterns = name == "sort" && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
+    let name = command.map_or("", |command| command.name);
+    let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
+        && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
-        if !server.holds(range) {
+        if !server.shards.holds(range) {
             return Ok(());
         }
         session.move_to(server, range);
         run(server, session, database, args)
     };
     let Some(&first) = ranges.first() else {
-        return first_error(server.held().into_iter().map(|range| run_in(server, range, args)));
+        return first_error(server.shards.ranges().into_iter().map(|range| run_in(server, range, args)));
     };
     if !has_patterns && ranges.iter().all(|range| *range == first) {
         return run_in(server, first, args);
@@ -117,81 +104,40 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
         ("lmove" | "rpoplpush", [_, from, ..]) => run_in(server, first, &[b"RPOP", from])?,
         _ => {}
     }
-    let written = ranges[destination(name, ranges.len())];
-    if server.holds(written) { Err(CROSS_SHARD.to_owned()) } else { Ok(()) }
+    let written = ranges[destination(command, ranges.len())];
+    if server.shards.holds(written) { Err(CROSS_SHARD.to_owned()) } else { Ok(()) }
 }
 
-/// Returns the position, among the keys of a command, of the one that receives the result.
-pub(crate) fn destination(name: &str, keys: usize) -> usize {
-    let last = ["copy", "georadius", "georadiusbymember", "lmove", "rename", "renamenx", "rpoplpush", "sort"];
-    if last.contains(&name) { keys.saturating_sub(1) } else { 0 }
-}
-
-/// Runs a command in the entered shard. It is not forwarded to a home, because Redis has made the decision.
+/// Runs a command in the session's shard. It is not forwarded to a home, because Redis has made the decision.
 fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
-    server.site.store.select(database)?;
-    let Translation { calls, lacks } = server.site.store.translate(args);
-    server.site.store.select_all();
+    let store = session.store(server);
+    let Translation { calls, lacks } = translate(store, store.database(database)?, args);
     let result = first_error(calls.iter().map(|call| run_call(server, session, database, call)));
-    session.note_write(server);
-    if !session.transaction.is_running() {
-        server.serve_waiting();
-    }
+    session.finish_write(server);
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.to_owned())))
 }
 
 fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<(), String> {
+    let database = session.store(server).database(database)?;
     let args = call.args();
-    let command = Known::find(&args).filter(|known| known.spec().takes(args.len())).and_then(Known::of_store);
-    if let Some(command) = command {
-        let known = Known::Store(command);
-        if command.is_script() || known.spec().has_reserved_key(&args) {
-            return Err("ERR a script or a reserved key cannot be replayed".to_owned());
-        }
-        if server.acl.is_on
-            && let Some(problem) = server.deny(&session.client, known, &args, Occasion::Sent)
-        {
-            return Err(problem);
-        }
-        if server.refusal(true, command.grows).is_some() && !server.has_new_room() {
-            server.refusal_of_call(command, &args).map_or(Ok(()), Err)?;
-        }
+    let Some(command) = find(&args).filter(|command| command.is_store() && command.takes(args.len())) else {
+        return call.run(session.store(server), database);
+    };
+    if command.is_script() || command.has_reserved_key(&args) {
+        return Err("ERR a script or a reserved key cannot be replayed".to_owned());
     }
-    server.site.store.select(database)?;
-    let before = command.and_then(|command| server.before(command, &args));
-    let result = server.site.store.replay_call(call);
-    server.site.store.select_all();
-    if let Some(before) = before {
-        server.report(before);
+    if let Some(problem) = server.deny(&session.client, command, &args, Occasion::Sent) {
+        return Err(problem);
     }
-    result
+    let (shard, global) = session.shard_mut(server);
+    if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {
+        shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
+    }
+    shard.with_events(global, database, command, &args, |site| call.run(&mut site.store, database))
 }
 
-impl Server {
-    fn add_replayer(&mut self, id: u64) {
-        if !self.migration.replayers.contains(&id) {
-            self.migration.replayers.push(id);
-            self.shards_mut().for_each(|shard| shard.site.store.begin_replay());
-        }
-    }
-
-    fn is_replaying(&mut self) -> bool {
-        self.migration.replayers.retain(|id| self.clients.contains_key(id));
-        !self.migration.replayers.is_empty()
-    }
-
-    /// Releases some held TTLs in each shard, unless a client replays. The shard's next commit logs the changes.
-    pub(crate) fn watch_replays(&mut self) {
-        let (here, is_replaying) = (self.shard.range, self.is_replaying());
-        for range in self.held() {
-            self.enter(range);
-            if is_replaying {
-                // A snapshot from another site replaces the store.
-                self.site.store.begin_replay();
-            } else if self.refusal(true, false).is_none() {
-                self.site.store.release_expiries(MAX_RELEASED);
-            }
-        }
-        self.enter(here);
+fn add_replayer(server: &mut Server, session: &Session) {
+    if server.global.migration.add_replayer(session.client.id) {
+        server.shards.stores_mut().for_each(|store| store.replay.begin());
     }
 }

@@ -7,7 +7,7 @@ use crate::client::session::Session;
 use crate::server::Server;
 
 pub(super) fn load(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match server.site.store.load_script(arguments[0]) {
+    match quipu_store::Script::load(session.store(server), arguments[0]) {
         Ok(hash) => session.out.bulk(&hash),
         Err(problem) => session.out.error(&problem),
     }
@@ -16,7 +16,7 @@ pub(super) fn load(server: &mut Server, session: &mut Session, arguments: &[&[u8
 pub(super) fn exists(server: &mut Server, session: &mut Session, hashes: &[&[u8]]) {
     session.out.array(hashes.len());
     for hash in hashes {
-        session.out.integer(server.site.store.has_script(hash).into());
+        session.out.integer(session.store(server).scripts.text(hash).is_some().into());
     }
 }
 
@@ -26,12 +26,12 @@ pub(super) fn flush(server: &mut Server, session: &mut Session, arguments: &[&[u
         [mode] if is(mode, "async") || is(mode, "sync") => {}
         _ => return session.out.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
     }
-    server.site.store.forget_scripts();
+    quipu_store::Script::forget_all(session.store(server));
     session.out.status("OK");
 }
 
 pub(super) fn kill(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    match server.kill_script(false) {
+    match server.global.script.kill(false) {
         Ok(()) => session.out.status("OK"),
         Err(problem) => session.out.error(problem),
     }

@@ -2,15 +2,17 @@
 
 use std::path::PathBuf;
 
-use quipu_store::{DATABASES, parse_integer};
+use quipu_store::{DATABASES, Store, parse_integer};
 
-use crate::cluster::{listed, numbers};
+use crate::cluster::Ranges;
+use crate::config::holding::listed;
 use crate::config::size;
 use crate::logging::Level;
-use crate::migration::NAME;
 use crate::net::limits::reserve_files;
 use crate::net::resp::ARGUMENT;
 use crate::server::Server;
+use crate::shard::saves::NAME;
+use crate::slots::numbers;
 
 type Read = fn(&Server) -> String;
 
@@ -24,8 +26,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ("acl-pubsub-default", |_| "resetchannels".to_owned(), |_, value| only("resetchannels", value)),
     (
         "aclfile",
-        |server| shown(server.config.acl_file.as_ref()),
-        |server, value| only(&shown(server.config.acl_file.as_ref()), value),
+        |server| shown(server.global.config.acl_file.as_ref()),
+        |server, value| only(&shown(server.global.config.acl_file.as_ref()), value),
     ),
     (
         "acllog-max-len",
@@ -37,151 +39,170 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ("bind", |server| bind(server), |server, value| only(&bind(server), value)),
     (
         "busy-reply-threshold",
-        |server| server.timeout.to_string(),
-        |server, value| number(value, 0).map(|number| server.timeout = number),
+        |server| server.tunables.script_timeout.to_string(),
+        |server, value| number(value, 0).map(|number| server.tunables.script_timeout = number),
     ),
     (
         "client-output-buffer-limit",
-        |server| server.budget.limits.get().to_string(),
-        |server, value| server.budget.limits.get().with(value).map(|limits| server.budget.limits.set(limits)),
+        |server| server.global.clients.budget().limits.get().to_string(),
+        |server, value| {
+            server
+                .global
+                .clients
+                .budget()
+                .limits
+                .get()
+                .with(value)
+                .map(|limits| server.global.clients.budget().limits.set(limits))
+        },
     ),
     ("databases", |_| DATABASES.to_string(), |_, value| only("16", value)),
     ("dbfilename", |_| NAME.to_owned(), |_, value| only(NAME, value)),
     (
         "dir",
-        |server| server.config.data.display().to_string(),
-        |server, value| only(&server.config.data.display().to_string(), value),
+        |server| server.global.config.data.display().to_string(),
+        |server, value| only(&server.global.config.data.display().to_string(), value),
     ),
     (
         "latency-monitor-threshold",
-        |server| server.latency.threshold.to_string(),
-        |server, value| number(value, 0).map(|millis| server.latency.threshold = millis),
+        |server| server.global.latency.threshold.to_string(),
+        |server, value| number(value, 0).map(|millis| server.global.latency.threshold = millis),
     ),
     (
         "latency-tracking",
-        |server| if server.usage.durations.are_kept { "yes" } else { "no" }.to_owned(),
+        |server| if server.command_stats.durations.are_kept { "yes" } else { "no" }.to_owned(),
         |server, value| {
             let is_on = ["no", "yes"].iter().position(|arg| value.eq_ignore_ascii_case(arg));
-            server.usage.durations.are_kept = is_on.ok_or("argument must be 'yes' or 'no'")? == 1;
+            server.command_stats.durations.are_kept = is_on.ok_or("argument must be 'yes' or 'no'")? == 1;
             Ok(())
         },
     ),
     (
         "latency-tracking-info-percentiles",
         |server| {
-            let shown = &server.usage.durations.shown;
+            let shown = &server.command_stats.durations.shown;
             shown.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
         },
         |server, value| {
             let percent = |arg: &str| arg.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
             let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
-            server.usage.durations.shown =
+            server.command_stats.durations.shown =
                 percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
             Ok(())
         },
     ),
     (
         "hold",
-        |server| listed(server.ranges.iter().flat_map(|ranges| &ranges.wanted)),
+        |server| listed(server.ranges.iter().flat_map(Ranges::wanted)),
         |server, value| {
-            server.wish_to_hold(numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?)
+            let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
+            let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
+            ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.log.is_some())
         },
     ),
     (
         "http-timeout",
-        |server| server.http_timeout.to_string(),
-        |server, value| number(value, 1).map(|seconds| server.http_timeout = seconds),
+        |server| server.tunables.http_timeout.to_string(),
+        |server, value| number(value, 1).map(|seconds| server.tunables.http_timeout = seconds),
     ),
     (
         "lfu-decay-time",
-        |server| server.site.store.counting()[1].to_string(),
+        |server| store(server).keys.counting()[1].to_string(),
         |server, value| {
-            let [factor, _] = server.site.store.counting();
-            number(value, 0).map(|decay| server.site.store.set_counting([factor, decay]))
+            let [factor, _] = store(server).keys.counting();
+            number(value, 0).map(|decay| {
+                server.shards.stores_mut().for_each(|store| store.keys.set_counting([factor, decay]))
+            })
         },
     ),
     (
         "lfu-log-factor",
-        |server| server.site.store.counting()[0].to_string(),
+        |server| store(server).keys.counting()[0].to_string(),
         |server, value| {
-            let [_, decay] = server.site.store.counting();
-            number(value, 0).map(|factor| server.site.store.set_counting([factor, decay]))
+            let [_, decay] = store(server).keys.counting();
+            number(value, 0).map(|factor| {
+                server.shards.stores_mut().for_each(|store| store.keys.set_counting([factor, decay]))
+            })
         },
     ),
     (
         "loglevel",
-        |server| server.logger.level.to_string(),
+        |server| server.global.logger.level().to_string(),
         |server, value| {
-            let level = value.parse();
-            server.logger.level = level
-                .map_err(|_| "argument must be one of the following: debug, verbose, notice, warning")?;
-            Ok(())
+            value
+                .parse()
+                .map(|level| server.global.logger.set_level(level))
+                .map_err(|_| "argument must be one of the following: debug, verbose, notice, warning")
         },
     ),
     (
         "lua-time-limit",
-        |server| server.timeout.to_string(),
-        |server, value| number(value, 0).map(|number| server.timeout = number),
+        |server| server.tunables.script_timeout.to_string(),
+        |server, value| number(value, 0).map(|number| server.tunables.script_timeout = number),
     ),
     (
         "maxclients",
-        |server| server.config.max_clients.to_string(),
+        |server| server.global.config.max_clients.to_string(),
         |server, value| {
             let clients = number(value, 1)?;
             if reserve_files(clients) < clients {
                 return Err("the system does not allow enough open files");
             }
-            server.config.max_clients = clients;
+            server.global.config.max_clients = clients;
             Ok(())
         },
     ),
     (
         "maxclients-per-address",
-        |server| server.config.max_clients_per_address.to_string(),
-        |server, value| number(value, 0).map(|clients| server.config.max_clients_per_address = clients),
+        |server| server.global.config.max_clients_per_address.to_string(),
+        |server, value| {
+            number(value, 0).map(|clients| server.global.config.max_clients_per_address = clients)
+        },
     ),
     (
         "maxcommands-per-second",
-        |server| server.config.max_commands.to_string(),
-        |server, value| number(value, 0).map(|commands| server.config.max_commands = commands),
+        |server| server.global.config.max_commands.to_string(),
+        |server, value| number(value, 0).map(|commands| server.global.config.max_commands = commands),
     ),
     (
         "maxmemory",
-        |server| server.config.max_memory.to_string(),
+        |server| server.global.config.max_memory.to_string(),
         |server, value| {
-            server.config.max_memory = size(value).ok_or("argument must be a memory value")?;
-            server.eviction.look_soon();
+            server.global.config.max_memory = size(value).ok_or("argument must be a memory value")?;
+            wake_eviction(server);
             Ok(())
         },
     ),
     (
         "maxmemory-clients",
-        |server| server.budget.max_total.get().to_string(),
-        |server, value| value.parse().map(|total| server.budget.max_total.set(total)),
+        |server| server.global.clients.budget().max_total.get().to_string(),
+        |server, value| value.parse().map(|total| server.global.clients.budget().max_total.set(total)),
     ),
     (
         "maxmemory-policy",
-        |server| server.site.store.policy().0.to_string(),
+        |server| store(server).eviction.policy().0.to_string(),
         |server, value| {
-            let (policy, samples) = (value.parse(), server.site.store.policy().1);
-            server.site.store.set_policy(policy.map_err(|_| POLICIES)?, samples);
-            server.eviction.look_soon();
+            let policy = value.parse().map_err(|_| POLICIES)?;
+            let samples = store(server).eviction.policy().1;
+            server.shards.stores_mut().for_each(|store| store.set_policy(policy, samples));
+            wake_eviction(server);
             Ok(())
         },
     ),
     (
         "maxmemory-samples",
-        |server| server.site.store.policy().1.to_string(),
+        |server| store(server).eviction.policy().1.to_string(),
         |server, value| {
-            let policy = server.site.store.policy().0;
-            number(value, 1).map(|samples| server.site.store.set_policy(policy, samples))
+            let policy = store(server).eviction.policy().0;
+            number(value, 1)
+                .map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(policy, samples)))
         },
     ),
     (
         "notify-keyspace-events",
-        |server| server.events.chosen(),
+        |server| server.global.events.chosen(),
         |server, value| {
-            let is_valid = server.events.choose(value);
+            let is_valid = server.global.events.choose(value);
             if is_valid { Ok(()) } else { Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.") }
         },
     ),
@@ -193,35 +214,39 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "proto-max-bulk-len",
-        |server| server.max_bulk.to_string(),
+        |server| server.tunables.max_bulk.to_string(),
         |server, value| {
             let bytes =
                 size(value).filter(|bytes| *bytes >= 1 << 20).ok_or("argument must be at least 1mb")?;
-            server.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
+            server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
             if bytes > ARGUMENT as u64 {
-                server.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
+                server
+                    .global
+                    .logger
+                    .log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
             }
             Ok(())
         },
     ),
     (
         "remember-ids",
-        |server| server.config.remember_ids.to_string(),
+        |server| server.global.config.remember_ids.to_string(),
         |server, value| {
-            server.config.remember_ids = number::<u32>(value, 0)?.into();
-            server.shard.site.store.remember_ids(1000 * server.config.remember_ids);
+            server.global.config.remember_ids = number::<u32>(value, 0)?.into();
+            let millis = 1000 * server.global.config.remember_ids;
+            server.shards.stores_mut().for_each(|store| store.remember_ids(millis));
             Ok(())
         },
     ),
     (
         "requirepass",
-        |server| server.config.password.clone().unwrap_or_default(),
+        |server| server.global.config.password.clone().unwrap_or_default(),
         |server, value| {
-            if value.is_empty() && !server.config.is_local() {
+            if value.is_empty() && !server.global.config.is_local() {
                 return Err("other machines can reach this server");
             }
-            server.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
-            server.config.earlier.password = None;
+            server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
+            server.global.config.earlier.password = None;
             server.read_users();
             Ok(())
         },
@@ -238,45 +263,49 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "stream-node-max-entries",
-        |server| server.site.store.stream_node().to_string(),
-        |server, value| number(value, 0).map(|entries| server.site.store.set_stream_node(entries)),
+        |server| store(server).stream_node().to_string(),
+        |server, value| {
+            number(value, 0)
+                .map(|entries| server.shards.stores_mut().for_each(|store| store.set_stream_node(entries)))
+        },
     ),
     (
         "tcp-keepalive",
-        |server| server.tcp_keepalive.to_string(),
+        |server| server.tunables.tcp_keepalive.to_string(),
         |server, value| {
-            number(value, 0).map(|seconds: u32| server.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
+            number(value, 0)
+                .map(|seconds: u32| server.tunables.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
         },
     ),
     (
         "timeout",
-        |server| server.idle_timeout.to_string(),
-        |server, value| number(value, 0).map(|seconds| server.idle_timeout = seconds),
+        |server| server.tunables.idle_timeout.to_string(),
+        |server, value| number(value, 0).map(|seconds| server.tunables.idle_timeout = seconds),
     ),
     (
         "tls-auth-clients",
-        |server| server.config.tls.auth_clients().name().to_owned(),
-        |server, value| value.parse().map(|rule| server.config.tls.auth_clients = Some(rule)),
+        |server| server.global.config.tls.auth_clients().name().to_owned(),
+        |server, value| value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)),
     ),
     (
         "tls-ca-cert-file",
-        |server| shown(server.config.tls.ca_cert_file.as_ref()),
-        |server, value| set_file(&mut server.config.tls.ca_cert_file, value),
+        |server| shown(server.global.config.tls.ca_cert_file.as_ref()),
+        |server, value| set_file(&mut server.global.config.tls.ca_cert_file, value),
     ),
     (
         "tls-cert-file",
-        |server| shown(server.config.tls.cert_file.as_ref()),
-        |server, value| set_file(&mut server.config.tls.cert_file, value),
+        |server| shown(server.global.config.tls.cert_file.as_ref()),
+        |server, value| set_file(&mut server.global.config.tls.cert_file, value),
     ),
     (
         "tls-key-file",
-        |server| shown(server.config.tls.key_file.as_ref()),
-        |server, value| set_file(&mut server.config.tls.key_file, value),
+        |server| shown(server.global.config.tls.key_file.as_ref()),
+        |server, value| set_file(&mut server.global.config.tls.key_file, value),
     ),
     (
         "tls-cluster",
-        |server| server.config.tls.cluster.name().to_owned(),
-        |server, value| value.parse().map(|rule| server.config.tls.cluster = rule),
+        |server| server.global.config.tls.cluster.name().to_owned(),
+        |server, value| value.parse().map(|rule| server.global.config.tls.cluster = rule),
     ),
     (
         "tls-port",
@@ -285,8 +314,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "tracking-table-max-keys",
-        |server| server.tracking.max.to_string(),
-        |server, value| number(value, 0).map(|number| server.tracking.max = number),
+        |server| server.global.tracking.max.to_string(),
+        |server, value| number(value, 0).map(|number| server.global.tracking.max = number),
     ),
 ];
 
@@ -345,7 +374,7 @@ pub(super) fn read(server: &Server, name: &str) -> Option<String> {
         return Some(read(server));
     }
     let (name, default) = TUNING.iter().find(|(known, _)| *known == name)?;
-    Some(server.tuning.get(*name).cloned().unwrap_or_else(|| (*default).to_owned()))
+    Some(server.tunables.ignored.get(*name).cloned().unwrap_or_else(|| (*default).to_owned()))
 }
 
 pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
@@ -363,10 +392,16 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
             return Err("argument couldn't be parsed into an integer");
         }
         // Only `REPLICAOF` reads the login.
-        if value != *default && !name.starts_with("master") && server.is_first() {
-            server.logger.log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
+        if value != *default
+            && !name.starts_with("master")
+            && server.tunables.ignored.get(*name).is_none_or(|old| old != value)
+        {
+            server
+                .global
+                .logger
+                .log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
         }
-        server.tuning.insert((*name).to_owned(), value.to_owned());
+        server.tunables.ignored.insert((*name).to_owned(), value.to_owned());
     }
     Ok(())
 }
@@ -386,20 +421,30 @@ fn only(current: &str, value: &str) -> Result<(), &'static str> {
     }
 }
 
+/// Returns a store. All have the same settings.
+const fn store(server: &Server) -> &Store {
+    &server.shards.first().site.store
+}
+
+/// Lets the tasks evict soon. A transaction that has changed the limit ends before.
+fn wake_eviction(server: &Server) {
+    server.shards.iter().for_each(|shard| shard.eviction_waker().notify_one());
+}
+
 fn fsync(server: &Server) -> &'static str {
-    server.config.fsync.name()
+    server.global.config.fsync.name()
 }
 
 fn bind(server: &Server) -> String {
-    server.config.bind.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    server.global.config.bind.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
 fn port(server: &Server) -> u16 {
-    if server.config.has_only_tls() { 0 } else { server.port }
+    if server.global.config.has_only_tls() { 0 } else { server.startup.port }
 }
 
 fn tls_port(server: &Server) -> u16 {
-    server.config.tls.port.unwrap_or(0)
+    server.global.config.tls.port.unwrap_or(0)
 }
 
 fn shown(file: Option<&PathBuf>) -> String {

@@ -6,7 +6,7 @@ use quipu_store::Output;
 
 use super::{NOT_INTEGER, SYNTAX, integer, is};
 use crate::client::session::Session;
-use crate::pubsub::tracking::{Mode, Scope};
+use crate::pubsub::tracking::{Mode, Scope, redirect};
 use crate::server::Server;
 
 const OTHER_SCOPE: &str =
@@ -14,15 +14,15 @@ const OTHER_SCOPE: &str =
 
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
 pub(super) fn tracking(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let client = session.client.id;
+    let client = &session.client;
     let result = TrackingOptions::parse(server, &arguments[1..]).and_then(|options| match arguments[0] {
         arg if is(arg, "on") => {
-            let mode = options.mode(server.tracking.clients.get(&client))?;
-            server.begin_tracking(client, mode);
+            let mode = options.mode(server.global.tracking.mode(client.id))?;
+            server.set_tracking(client, Some(mode));
             Ok(())
         }
         arg if is(arg, "off") => {
-            server.end_tracking(client);
+            server.set_tracking(client, None);
             Ok(())
         }
         _ => Err(SYNTAX.to_owned()),
@@ -54,7 +54,7 @@ impl TrackingOptions {
                         return Err("ERR A client can only redirect to a single other client".to_owned());
                     }
                     let id = integer(id).ok_or(NOT_INTEGER)?;
-                    let client = u64::try_from(id).ok().filter(|id| server.clients.contains_key(id));
+                    let client = u64::try_from(id).ok().filter(|id| server.global.clients.get(*id).is_some());
                     options.redirect =
                         Some(client.ok_or("ERR The client ID you want redirect to does not exist")?);
                     rest
@@ -134,7 +134,7 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>, S
 
 /// `CLIENT CACHING YES|NO`: whether the client keeps what the next command reads.
 pub(super) fn caching(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let Some(mode) = server.tracking.clients.get_mut(&session.client.id) else {
+    let Some(mode) = server.global.tracking.mode(session.client.id) else {
         return session.out.error(
             "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         );
@@ -151,21 +151,17 @@ pub(super) fn caching(server: &mut Server, session: &mut Session, arguments: &[&
     if mode.scope != wanted {
         return session.out.error(problem);
     }
-    mode.has_choice = true;
+    server.global.tracking.set_choice(session.client.id, true);
     session.out.status("OK");
 }
 
 /// Replies with the client that receives the messages, with 0 if it is this one, or -1 without tracking.
 pub(super) fn getredir(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.integer(redirect(server.tracking.clients.get(&session.client.id)));
-}
-
-pub(crate) fn redirect(mode: Option<&Mode>) -> i64 {
-    mode.map_or(-1, |mode| i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX))
+    session.out.integer(redirect(server.global.tracking.mode(session.client.id)));
 }
 
 pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (out, mode) = (&mut session.out, server.tracking.clients.get(&session.client.id));
+    let (out, mode) = (&mut session.out, server.global.tracking.mode(session.client.id));
     let mut flags = vec![if mode.is_some() { "on" } else { "off" }];
     let mut prefixes = Vec::new();
     if let Some(mode) = mode {

@@ -1,15 +1,15 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
-use quipu_site::begins_batch;
-use quipu_store::Output;
+use quipu_store::{CommandSpec, Output, Store};
 
-use super::Known;
 use crate::acl::Occasion;
+use crate::client::fan_out;
 use crate::client::session::Session;
-use crate::cluster::CROSS_SLOT;
-use crate::pubsub::monitor;
+use crate::cluster::route::CROSS_SLOT;
+use crate::config::Config;
 use crate::server::Server;
-use crate::status::memory::used_memory;
+use crate::server::shards::Shards;
+use crate::shard::execute::OUT_OF_MEMORY;
 
 /// A client's transaction, and the keys that it watches.
 #[derive(Default)]
@@ -25,6 +25,9 @@ pub(crate) struct Transaction {
     watched_bytes: usize,
 }
 
+/// A queued command with its arguments.
+pub(crate) type Queued = (&'static CommandSpec, Vec<Vec<u8>>);
+
 /// The maximum size of the queued commands, in bytes. It is also that of one command.
 const MAX_QUEUED: usize = 1 << 30;
 
@@ -39,7 +42,7 @@ enum TransactionStage {
     #[default]
     None,
     /// After `MULTI`: the commands so far.
-    Queueing(Vec<(Known, Vec<Vec<u8>>)>),
+    Queueing(Vec<Queued>),
     /// `EXEC` executes the commands.
     Running,
 }
@@ -70,7 +73,7 @@ impl Transaction {
     }
 
     /// Returns the queued commands.
-    pub(crate) fn commands(&self) -> std::slice::Iter<'_, (Known, Vec<Vec<u8>>)> {
+    pub(crate) fn commands(&self) -> std::slice::Iter<'_, Queued> {
         if let TransactionStage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
     }
 
@@ -81,13 +84,13 @@ impl Transaction {
 
     /// Returns true if a queued command can change something.
     pub(crate) fn may_write(&self) -> bool {
-        matches!(&self.stage, TransactionStage::Queueing(queue) if queue.iter().any(|(command, _)| command.spec().writes))
+        matches!(&self.stage, TransactionStage::Queueing(queue) if queue.iter().any(|(command, _)| command.writes))
     }
 
     /// Adds a command to the queue, or returns the error reply.
-    pub(crate) fn push(&mut self, command: Known, args: &[&[u8]]) -> Result<(), &'static str> {
+    pub(crate) fn push(&mut self, command: &'static CommandSpec, args: &[&[u8]]) -> Result<(), &'static str> {
         let TransactionStage::Queueing(queue) = &mut self.stage else { return Ok(()) };
-        if !queue.is_empty() && begins_batch(args) {
+        if !queue.is_empty() && command.begins_batch(&args[1..]) {
             return Err("ERR QUIPU.FROM must be the first command of its transaction");
         }
         let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
@@ -110,29 +113,24 @@ impl Transaction {
     }
 
     /// Drops the queue and the watched keys.
-    pub(crate) fn end(&mut self, server: &mut Server) {
-        self.unwatch(server);
+    pub(crate) fn end(&mut self, shards: &mut Shards) {
+        self.unwatch(shards);
         *self = Self::default();
     }
 
-    fn unwatch(&mut self, server: &mut Server) {
-        let here = server.shard.range;
+    fn unwatch(&mut self, shards: &mut Shards) {
+        if let Some(shard) = shards.get_mut(self.range) {
+            self.watched.iter().for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
+        }
+        self.watched.clear();
         self.watched_bytes = 0;
-        if !self.watched.is_empty() && !server.enter(self.range) {
-            self.watched.clear();
-        }
-        for watched in self.watched.drain(..) {
-            server.site.store.unwatch(&watched.key);
-        }
-        server.enter(here);
     }
 }
 
 impl Watched {
     /// Returns true if the key was changed or has expired.
-    fn is_changed(&self, server: &Server) -> bool {
-        server.site.store.changes_of(&self.key) != self.changes
-            || self.was_there && !server.site.store.has(&self.key)
+    fn is_changed(&self, store: &Store) -> bool {
+        store.watches.changes_of(&self.key) != self.changes || self.was_there && !store.has(&self.key)
     }
 }
 
@@ -149,7 +147,7 @@ pub(super) fn discard(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     if !session.transaction.is_open() {
         return session.out.error("ERR DISCARD without MULTI");
     }
-    session.transaction.end(server);
+    session.transaction.end(&mut server.shards);
     session.show_state();
     session.out.status("OK");
 }
@@ -158,128 +156,107 @@ pub(super) fn watch(server: &mut Server, session: &mut Session, keys: &[&[u8]]) 
     if session.transaction.is_open() {
         return session.out.error("ERR WATCH inside MULTI is not allowed");
     }
-    let range = server.shard.range;
+    let range = session.range();
     if !session.transaction.watched.is_empty() && session.transaction.range != range {
         return session.out.error(CROSS_SLOT);
     }
     session.transaction.range = range;
-    let store = &mut server.site.store;
-    if let Err(problem) = store.select(session.database) {
-        return session.out.error(problem);
-    }
+    let store = session.store(server);
+    let Some(database) = session.selected(store) else { return };
     for key in keys {
-        let key = store.name_of(key).into_owned();
+        let key = database.name_of(key).into_owned();
         if session.transaction.watched.iter().all(|watched| watched.key != key) {
-            let (changes, was_there) = (store.watch(&key), store.has(&key));
+            let changes = store.watches.watch(&key);
+            let was_there = store.has(&key);
             session.transaction.watched_bytes += 2 * (OVERHEAD + key.len());
             session.transaction.watched.push(Watched { key, changes, was_there });
         }
     }
-    store.select_all();
+
     session.show_state();
     session.out.status("OK");
 }
 
 pub(super) fn unwatch(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.transaction.unwatch(server);
+    session.transaction.unwatch(&mut server.shards);
     session.show_state();
     session.out.status("OK");
-}
-
-impl Session {
-    /// Ends a transaction whose first command has not replied with a status: its events are counted, or it has an error. `start`
-    /// and `begin` are the beginnings of the replies to both.
-    fn refuse_batch(&mut self, start: usize, begin: usize) {
-        let reply = self.out.bytes.split_off(begin);
-        self.out.bytes.truncate(start);
-        if reply.starts_with(b"-") { self.out.bytes.extend(reply) } else { self.out.null_array() }
-    }
-
-    /// Returns the error if the keys of a transaction do not belong together, or not to this server any more.
-    fn misplaced_queue(&self, server: &Server, queue: &[(Known, Vec<Vec<u8>>)]) -> Option<String> {
-        server.ranges.as_ref()?;
-        let args: Vec<(Known, Vec<&[u8]>)> = queue
-            .iter()
-            .map(|(command, args)| (*command, args.iter().map(Vec::as_slice).collect()))
-            .collect();
-        server.misplaced_keys(
-            &self.client,
-            args.iter().flat_map(|(command, args)| command.spec().keys_of(args)),
-        )
-    }
-
-    /// Runs a command of a transaction, if the client's user may still do so.
-    fn run_queued(&mut self, server: &mut Server, command: Known, args: &[&[u8]]) {
-        if server.acl.is_on
-            && let Some(problem) = server.deny(&self.client, command, args, Occasion::Exec)
-        {
-            self.out.error(&problem);
-        } else if !(server.is_divided() && self.run_everywhere(server, command, args)) {
-            self.run(server, command, args);
-        }
-    }
-}
-
-/// Returns the memory at which the remaining commands of a transaction fail. Redis has no such limit, and is killed by the system.
-fn memory_ceiling(server: &Server, grows: bool) -> Option<u64> {
-    let max_memory = server.config.max_memory;
-    let is_limited = grows && max_memory > 0 && server.config.allocated.is_some();
-    is_limited.then(|| used_memory(server).max(max_memory).saturating_add(MAX_EXCESS))
 }
 
 pub(super) fn exec(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let TransactionStage::Queueing(queue) = std::mem::take(&mut session.transaction.stage) else {
         return session.out.error("ERR EXEC without MULTI");
     };
-    let is_changed = session.transaction.watched.iter().any(|watched| watched.is_changed(server));
-    let calls = || queue.iter().filter_map(|(command, args)| Some((command.of_store()?, args)));
-    let writes = calls().any(|(command, _)| command.writes);
-    let grows = calls().any(|(command, _)| command.grows);
-    // A server that only reads has refused all commands that write, except scripts, which may only read.
-    let writes = writes && !server.site.only_reads();
-    if session.transaction.is_broken {
+    let shard = session.shard(server);
+    let Transaction { is_broken, watched, range, .. } = &session.transaction;
+    let of_store = || queue.iter().map(|(command, _)| command).filter(|command| command.is_store());
+    // A read replica has refused all commands that write, except scripts, which may only read.
+    let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
+    let grows = of_store().any(|command| command.grows);
+    let keys = queue.iter().flat_map(|(command, args)| command.keys_of(&borrowed(args)));
+    if *is_broken {
         session.out.error("EXECABORT Transaction discarded because of previous errors.");
-    } else if let Some(problem) = server.refusal(writes, grows) {
+    } else if let Some(problem) = shard.refusal(&server.global.config, writes, grows) {
         session.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
-    } else if let Some(problem) = session.misplaced_queue(server, &queue) {
+    } else if let Some(problem) = server.misplaced(&session.client, keys) {
         session.out.error(&problem);
-    } else if !session.transaction.watched.is_empty() && session.transaction.range != server.shard.range {
+    } else if !watched.is_empty() && *range != shard.range() {
         session.out.error(CROSS_SLOT);
-    } else if is_changed {
+    } else if watched.iter().any(|watched| watched.is_changed(&shard.site.store)) {
         session.out.null_array();
-    } else if session.forward_all(server, &queue) {
-        // The client waits for the reply.
-    } else {
-        session.transaction.unwatch(server);
-        session.transaction.stage = TransactionStage::Running;
-        // The transaction is atomic, here because one thread serves all clients, and on other sites because all its
-        // changes are in one frame.
-        let start = session.out.bytes.len();
-        let ceiling = memory_ceiling(server, grows);
-        session.out.array(queue.len());
-        for (command, args) in queue {
-            let (args, begin): (Vec<&[u8]>, _) =
-                (args.iter().map(Vec::as_slice).collect(), session.out.bytes.len());
-            if command.spec().may_grow() && ceiling.is_some_and(|ceiling| used_memory(server) > ceiling) {
-                session.out.error("OOM command not allowed when used memory > 'maxmemory'.");
-            } else {
-                session.run_queued(server, command, &args);
-            }
-            server.spill();
-            if begins_batch(&args) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+') {
-                session.refuse_batch(start, begin);
-                break;
-            }
-        }
+    } else if !session.forward_all(server, &queue) {
+        run_queue(server, session, queue, grows);
         if writes {
             // After a spill, the last changes are in a later frame than their commands have noted.
             session.note_write(server);
         }
     }
-    if !server.monitors.is_empty() {
-        monitor::show(server, session, &[b"exec"]);
-    }
-    session.transaction.end(server);
-    server.serve_waiting();
+    let now = session.store(server).now();
+    server.monitors.show(now, session.database, &session.client.address, &[b"exec"], 1);
+    session.transaction.end(&mut server.shards);
+    let (shard, global) = session.shard_mut(server);
+    shard.serve_blocked(global);
     session.show_state();
+}
+
+fn borrowed(args: &[Vec<u8>]) -> Vec<&[u8]> {
+    args.iter().map(Vec::as_slice).collect()
+}
+
+/// Runs a transaction. It is atomic: here because one thread serves all clients, and at other sites because all its changes are in
+/// one frame.
+fn run_queue(server: &mut Server, session: &mut Session, queue: Vec<Queued>, grows: bool) {
+    session.transaction.unwatch(&mut server.shards);
+    session.transaction.stage = TransactionStage::Running;
+    // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
+    let used = |server: &Server, session: &Session| session.shard(server).used_memory(&server.global);
+    let Config { max_memory, allocated, .. } = server.global.config;
+    let ceiling = (grows && max_memory > 0 && allocated.is_some())
+        .then(|| used(server, session).max(max_memory).saturating_add(MAX_EXCESS));
+    let start = session.out.bytes.len();
+    session.out.array(queue.len());
+    for (command, args) in queue {
+        let args = borrowed(&args);
+        let begin = session.out.bytes.len();
+        if command.may_grow() && ceiling.is_some_and(|ceiling| used(server, session) > ceiling) {
+            session.out.error(OUT_OF_MEMORY);
+        } else if let Some(problem) = server.deny(&session.client, command, &args, Occasion::Exec) {
+            session.out.error(&problem);
+        } else if !(server.shards.has_several() && fan_out::run(server, session, command, &args)) {
+            session.run(server, command, &args);
+        }
+        let (shard, global) = session.shard_mut(server);
+        shard.spill(&global.config);
+        if command.begins_batch(&args[1..]) && session.out.bytes.get(begin).is_some_and(|mark| *mark != b'+')
+        {
+            // The batch is counted already, or its first command has failed.
+            let reply = session.out.bytes.split_off(begin);
+            session.out.bytes.truncate(start);
+            return if reply.starts_with(b"-") {
+                session.out.bytes.extend(reply)
+            } else {
+                session.out.null_array()
+            };
+        }
+    }
 }

@@ -1,0 +1,174 @@
+//! The checks before a command: whether it runs, waits or is refused.
+
+use quipu_store::{CommandSpec, ScriptSource, Store, flag};
+use tokio::time::sleep;
+
+use super::session::Session;
+use crate::acl::Occasion;
+use crate::pubsub::feed::Feed;
+use crate::server::Server;
+use crate::server::handle::ServerHandle;
+use crate::shard::Shard;
+use crate::shard::global::Global;
+use crate::tasks::POLL_INTERVAL;
+
+/// The fate of a command.
+pub(super) enum Admission {
+    Run,
+    /// The command is tried again later.
+    Wait,
+    /// The reply is this error.
+    Refuse(String),
+}
+
+/// Decides about a command. The order of the checks is that of Redis.
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
+pub(super) fn admit(
+    server: &mut Server,
+    session: &Session,
+    command: &'static CommandSpec,
+    args: &[&[u8]],
+) -> Admission {
+    if server.global.has_script() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
+        let busy = server.global.script.busy(server.tunables.script_timeout);
+        return busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned()));
+    }
+    let max = server.global.config.max_commands;
+    if max > 0
+        && let Some(problem) = session.client.check_rate(max, session.shard(server).site.store.now())
+    {
+        return Admission::Refuse(problem);
+    }
+    if let Err(problem) = check(server, session, command, args) {
+        let (shard, global) = session.shard_mut(server);
+        return if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(problem) };
+    }
+    if !command.has(flag::NO_AUTH)
+        && let Some(problem) = server.deny(&session.client, command, args, Occasion::Sent)
+    {
+        return Admission::Refuse(problem);
+    }
+    let shard = session.shard(server);
+    let global = &server.global;
+    let may_pause = global.pause.may_be_active()
+        || shard.is_evicting()
+        || shard.backlog.is_on()
+        || shard.site.is_clock_unverified();
+    if may_pause && is_paused(shard, global, session, command)
+        || global.congestion.is_any() && is_throttled(shard, global, session, command, args)
+    {
+        return Admission::Wait;
+    }
+    Admission::Run
+}
+
+/// Makes the checks that all commands have in common, and returns the error of the first that fails.
+#[expect(clippy::inline_always, reason = "each command passes here")]
+#[inline(always)]
+fn check(server: &Server, session: &Session, command: &CommandSpec, args: &[&[u8]]) -> Result<(), String> {
+    command.check(&args[1..])?;
+    if !session.gets_messages && command.has(flag::NO_REPLY) {
+        return Err("ERR this command has no reply over HTTP".to_owned());
+    }
+    if !session.is_authorized && !command.has(flag::NO_AUTH) {
+        return Err("NOAUTH Authentication required.".to_owned());
+    }
+    if !session.out.is_resp3 && !session.subscriptions.is_empty() && !command.has(flag::ALLOW_SUBSCRIBED) {
+        return Err(format!(
+            "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            command.name
+        ));
+    }
+    if session.transaction.is_open() && command.has(flag::NO_MULTI) {
+        return Err("ERR Command not allowed inside a transaction".to_owned());
+    }
+    if command.has_reserved_key(args) {
+        return Err("ERR this key is reserved for the server".to_owned());
+    }
+    // The argument of a move is a prefix of keys in all ranges.
+    if server.ranges.is_some()
+        && !command.has(flag::MOVES_HOME)
+        && let Some(problem) = server.misplaced(&session.client, command.keys_of(args))
+    {
+        return Err(problem);
+    }
+    let shard = session.shard(server);
+    let config = &server.global.config;
+    if (command.is_store() || command.has(flag::NEEDS_DATA))
+        && shard.refusal(config, command.writes, command.grows).is_some()
+    {
+        return shard.refusal_of_call(config, command, args).map_or(Ok(()), Err);
+    }
+    Ok(())
+}
+
+/// Returns true if a command waits for the end of a pause, for the disk, for the right time, or until there is room for what it needs.
+#[cold]
+fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &CommandSpec) -> bool {
+    let uses_time = command.is_store() || command.writes || command.has(flag::NEEDS_CLOCK);
+    if shard.is_evicting() && command.may_grow()
+        || uses_time && shard.site.is_clock_unverified() && !shard.site.is_loading()
+    {
+        return true;
+    }
+    let is_write = command.writes || command.has(flag::RUNS_QUEUE) && session.transaction.may_write();
+    if shard.backlog.is_on() && is_write {
+        // The commit ends the backlog, or asks the disk to sync.
+        shard.request_commit();
+        return true;
+    }
+    global.pause.is_active() && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
+}
+
+/// Returns true if a command must [wait](wait_for_room) because it can publish.
+#[cold]
+fn is_throttled(
+    shard: &Shard,
+    global: &Global,
+    session: &Session,
+    command: &CommandSpec,
+    args: &[&[u8]],
+) -> bool {
+    let store = &shard.site.store;
+    let must_wait = if command.has(flag::RUNS_QUEUE) {
+        session.transaction.commands().any(|(command, args)| may_publish(store, command, args))
+    } else if session.transaction.is_open() {
+        false
+    } else if command.publishes() {
+        let bypasses =
+            !shard.feeds(global).any(Feed::holds_publishers) && shard.links.bypasses_full_queues(args[1]);
+        global.congestion.pressure().is_full && !bypasses
+    } else {
+        may_publish(store, command, args)
+    };
+    session.client.is_throttled.set(must_wait);
+    must_wait
+}
+
+/// Returns true for `PUBLISH`, and for a script that mentions it. Other scripts are not held up.
+fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) -> bool {
+    let first = args.get(1).map_or(&[][..], AsRef::as_ref);
+    let code = match command.script {
+        None => return command.publishes(),
+        Some(ScriptSource::Text) => Some(first),
+        Some(ScriptSource::Hash) => store.scripts.text(first),
+        Some(ScriptSource::Function) => store.libraries().code_of(first),
+    };
+    let is_publish = |text: &[u8]| text.eq_ignore_ascii_case(b"publish");
+    code.is_some_and(|code| code.windows(7).any(is_publish))
+        || args.iter().any(|arg| is_publish(arg.as_ref()))
+}
+
+/// Waits until a throttled command should be tried again. A queue either drains or stalls, and each tick notices the latter.
+pub(super) async fn wait_for_room(server: &ServerHandle) {
+    let pressure = || server.borrow().global.congestion.pressure();
+    if pressure().is_overloaded_elsewhere && !pressure().is_full {
+        return sleep(2 * POLL_INTERVAL).await;
+    }
+    let (line, room) = server.borrow().global.congestion.line();
+    let _first = line.lock().await;
+    while pressure().is_full {
+        room.notified().await;
+    }
+}

@@ -1,0 +1,170 @@
+//! The execution of one command.
+
+use quipu_store::{CommandSpec, Database, Output, flag};
+
+use super::admission::{Admission, admit};
+use super::commands::sites;
+use super::session::{After, Session};
+use super::{commands, fan_out};
+use crate::clock;
+use crate::server::Server;
+
+impl Session {
+    /// Executes a command and writes its reply.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(super) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> After {
+        if args.is_empty() {
+            return After::Go;
+        }
+        server.global.stats.commands += 1;
+        let Some(command) = self.find(args) else {
+            self.transaction.spoil();
+            // The store writes the error for unknown commands.
+            quipu_store::execute(self.store(server), Database::STORED, args, &mut self.out);
+            return After::Go;
+        };
+        match admit(server, self, command, args) {
+            Admission::Wait => return After::Retry,
+            Admission::Refuse(problem) => {
+                if !sites::move_home_unlogged(server, self, command, args, &problem) {
+                    self.refuse(server, command, &problem);
+                }
+            }
+            Admission::Run if self.transaction.is_open() && !command.has(flag::NO_QUEUE) => {
+                match self.transaction.push(command, args) {
+                    Ok(()) => self.out.status("QUEUED"),
+                    Err(problem) => self.refuse(server, command, problem),
+                }
+                self.show_state();
+            }
+            Admission::Run => {
+                if !(server.shards.has_several() && fan_out::run(server, self, command, args)) {
+                    self.run(server, command, args);
+                }
+            }
+        }
+        if matches!(self.after, After::Go) { After::Go } else { std::mem::take(&mut self.after) }
+    }
+
+    /// Replies with an error, which also ends the transaction or makes it fail.
+    #[cold]
+    fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, problem: &str) {
+        server.command_stats.refuse(command);
+        if command.has(flag::RUNS_QUEUE) {
+            self.transaction.end(&mut server.shards);
+            self.show_state();
+            let problem = problem.strip_prefix("ERR ").unwrap_or(problem);
+            self.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
+        } else {
+            self.transaction.spoil();
+            self.out.error(problem);
+        }
+    }
+
+    /// Runs an admitted command in the session's shard, and counts it.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(super) fn run(&mut self, server: &mut Server, command: &'static CommandSpec, args: &[&[u8]]) {
+        let start = self.out.bytes.len();
+        let is_timed = server.command_stats.count(command)
+            || server.slow.measures(command.is_quick())
+            || server.global.latency.is_on();
+        if is_timed || server.global.tracking.is_on() || !server.monitors.is_empty() {
+            self.run_observed(server, command, args, is_timed);
+        } else {
+            self.perform(server, command, args);
+        }
+        if self.out.bytes.get(start) == Some(&b'-') {
+            server.command_stats.fail(command);
+            if self.transaction.is_running() {
+                // The reply to EXEC itself is a list.
+                server.command_stats.note_error(&self.out.bytes[start..]);
+            }
+        }
+    }
+
+    #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
+    #[inline(always)]
+    fn perform(&mut self, server: &mut Server, command: &'static CommandSpec, args: &[&[u8]]) {
+        if !command.is_store() {
+            return commands::run(command, server, self, args);
+        }
+        if command.is_script() {
+            return self.run_script(server, command, args);
+        }
+        let (shard, global) = self.shard_mut(server);
+        let Some(database) = self.selected(&shard.site.store) else { return };
+        // In a transaction, nothing waits.
+        if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
+            return self.run_blocking(server, database, command, args);
+        }
+        if shard.site.may_forward()
+            && let Some(place) = self.remote_place(shard, command, args)
+        {
+            return self.forward(server, place, command, args);
+        }
+        if !command.writes {
+            command.count_lookups(&mut shard.site.store, database, &args[1..]);
+        }
+        shard.site.store.keys.set_no_touch(self.client.is_no_touch.get());
+        shard.run(global, database, command, args, &mut self.out);
+        shard.site.store.keys.set_no_touch(false);
+        if command.writes {
+            self.finish_write(server);
+        }
+    }
+
+    /// Runs a command for those who measure it, or follow keys or commands.
+    #[inline(never)]
+    fn run_observed(
+        &mut self,
+        server: &mut Server,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+        is_timed: bool,
+    ) {
+        let id = self.client.id;
+        let begin = is_timed.then(clock::instant);
+        if command.is_store() {
+            let (shard, global) = self.shard_mut(server);
+            shard.track_reads(global, id, self.database, command, args);
+        }
+        self.perform(server, command, args);
+        let (shard, global) = self.shard_mut(server);
+        shard.invalidate(global, Some(id));
+        if !(self.transaction.is_open()
+            || self.transaction.is_running()
+            || global.has_script()
+            || command.has(flag::KEEPS_CACHING))
+        {
+            global.tracking.set_choice(id, false);
+        }
+        let now = shard.site.store.now();
+        // A script is shown before its commands.
+        if !command.has(flag::UNMONITORED) && !command.is_script() {
+            self.show_to_monitors(server, command, args);
+        }
+        if let Some(took) = begin.map(|begin| begin.elapsed()) {
+            server.command_stats.time(command, took);
+            server.global.latency.note(
+                if command.is_quick() { "fast-command" } else { "command" },
+                took,
+                now,
+            );
+            server.slow.note(
+                took,
+                now,
+                &self.client.address,
+                &self.client.name.borrow(),
+                args,
+                command.secrets_from(args),
+            );
+        }
+    }
+
+    pub(super) fn show_to_monitors(&self, server: &mut Server, command: &CommandSpec, args: &[&[u8]]) {
+        let now = self.shard(server).site.store.now();
+        server.monitors.show(now, self.database, &self.client.address, args, command.secrets_from(args));
+    }
+}

@@ -1,0 +1,117 @@
+//! The settings of TLS, HTTP and the shared log.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use quipu_site::ON_SHARED_LOG;
+
+/// Settings of encrypted connections. They have the names of Redis.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    /// A port that accepts only encrypted connections. Without it, the ordinary port accepts them, too, if there is a
+    /// certificate.
+    pub port: Option<u16>,
+    /// The server's certificate, followed by the intermediate ones.
+    pub cert_file: Option<PathBuf>,
+    /// The private key of the certificate.
+    pub key_file: Option<PathBuf>,
+    /// The authorities whose certificates are accepted.
+    pub ca_cert_file: Option<PathBuf>,
+    /// The rule for certificates of clients. `None` requires them if there is a file of authorities.
+    pub auth_clients: Option<TlsRule>,
+    /// The rule for encrypted links to other sites.
+    pub cluster: TlsRule,
+}
+
+impl Tls {
+    /// Returns the rule for certificates of clients.
+    pub fn auth_clients(&self) -> TlsRule {
+        self.auth_clients.unwrap_or(if self.ca_cert_file.is_some() { TlsRule::Yes } else { TlsRule::No })
+    }
+}
+
+/// A rule for certificates of clients, or for encrypted links.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TlsRule {
+    /// The other end needs it.
+    Yes,
+    /// It is not used.
+    #[default]
+    No,
+    /// It is used if the other end has it.
+    Optional,
+}
+
+impl TlsRule {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Yes => "yes",
+            Self::No => "no",
+            Self::Optional => "optional",
+        }
+    }
+}
+
+impl FromStr for TlsRule {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        let all = [Self::Yes, Self::No, Self::Optional];
+        let found = all.into_iter().find(|rule| rule.name().eq_ignore_ascii_case(name));
+        found.ok_or("argument must be one of the following: no, yes, optional")
+    }
+}
+
+/// Addresses for HTTP.
+#[derive(Clone, Debug, Default)]
+pub struct Http {
+    /// The address for clients.
+    pub address: Option<SocketAddr>,
+    /// The address for metrics alone, which needs no password.
+    pub metrics: Option<SocketAddr>,
+    /// Origins whose pages may use the server, such as `https://shop.example`.
+    pub origins: Vec<String>,
+}
+
+impl Http {
+    /// True if only programs on this machine can read and change the content over HTTP.
+    pub(crate) fn is_local(&self) -> bool {
+        self.address.is_none_or(|address| address.ip().is_loopback())
+    }
+}
+
+/// The log that all sites share.
+#[derive(Clone, Debug, Default)]
+pub struct SharedLog {
+    /// The addresses of NATS servers, such as `nats://localhost:4222`. The path of the first one is the name of the log.
+    pub address: String,
+    /// The file with the credentials for NATS.
+    pub credentials: Option<PathBuf>,
+    /// True if this server only reads the log. It is no member of the cluster then.
+    pub only_reads: bool,
+}
+
+impl SharedLog {
+    /// Returns the address under which the members of the cluster know a site. It has also the one for connections, because a
+    /// cluster can change between these and the log. Nobody knows a server that only reads.
+    pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
+        if self.only_reads { ON_SHARED_LOG.to_owned() } else { format!("{ON_SHARED_LOG}{direct}/{site}") }
+    }
+
+    /// Returns an address as messages show it: only the name if the site uses a log.
+    pub(crate) fn shown(address: &str) -> &str {
+        Self::parse(address).map_or(address, |(site, _)| site)
+    }
+
+    /// Returns the part of an address to which programs can connect.
+    pub(crate) fn direct(address: &str) -> &str {
+        Self::parse(address).map_or(address, |(_, direct)| direct)
+    }
+
+    /// Returns the site's name and the address for connections, if the site uses a log.
+    pub(crate) fn parse(address: &str) -> Option<(&str, &str)> {
+        let (direct, site) = address.strip_prefix(ON_SHARED_LOG)?.split_once('/')?;
+        Some((site, direct))
+    }
+}

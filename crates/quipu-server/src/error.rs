@@ -1,0 +1,118 @@
+//! The errors that end a server.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use quipu_site::data_dir::OpenError;
+
+/// Maximum number of keys that the message about unsaved changes names.
+const NAMED: usize = 10;
+
+/// An error that prevents the start of a server, or its clean end.
+#[derive(Debug)]
+pub enum StartError {
+    /// A file or directory cannot be used.
+    Data {
+        /// The file or directory.
+        path: PathBuf,
+        /// The error.
+        error: io::Error,
+    },
+    /// Another server uses the directory.
+    InUse(PathBuf),
+    /// Something in the data directory is missing or damaged.
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The error.
+        error: OpenError,
+    },
+    /// The repaired directory lacks content that another site must send, and no site is given.
+    LacksSnapshot(PathBuf),
+    /// The server cannot listen on an address.
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The error.
+        error: io::Error,
+    },
+    /// Other machines can reach the address, and the password or the secret is missing.
+    Open,
+    /// The certificates cannot be used.
+    Tls(String),
+    /// The file of users cannot be used.
+    Users(String),
+    /// Other machines can reach the address for HTTP, and the password is missing.
+    OpenHttp,
+    /// A setting has no such value.
+    Setting {
+        /// The name of the setting.
+        name: String,
+        /// The reason.
+        reason: &'static str,
+    },
+    /// The asynchronous runtime cannot be created.
+    Runtime(io::Error),
+    /// The server has stopped, and the disk refused its latest changes.
+    Unsaved {
+        /// The error of the disk.
+        problem: String,
+        /// The keys that were changed.
+        keys: BTreeSet<Vec<u8>>,
+    },
+}
+
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Data { path, error } => write!(f, "cannot use `{}`: {error}", path.display()),
+            Self::InUse(path) => {
+                write!(f, "another server uses `{}`: choose another directory with --data", path.display())
+            }
+            Self::Directory { path, error: error @ OpenError::Unreadable(..) } => {
+                write!(f, "data directory `{}`: {error}", path.display())
+            }
+            Self::Directory { path, error: error @ OpenError::Missing(name) } if name == "site" => {
+                write!(
+                    f,
+                    "data directory `{}`: {error}; give the name of the site with --site",
+                    path.display()
+                )
+            }
+            Self::Directory { path, error } => {
+                let path = path.display();
+                write!(f, "data directory `{path}`: {error}; recover it with `quipu repair {path}`")
+            }
+            Self::LacksSnapshot(path) => write!(
+                f,
+                "the repair of `{}` found no complete snapshot: give the address of another site with --peer, or \
+                 repair the damaged directory with --alone",
+                path.display()
+            ),
+            Self::Listen { address, error } => write!(f, "cannot listen on {address}: {error}"),
+            Self::Open => f.write_str(
+                "other machines can reach this address: set --requirepass (or --aclfile) and --secret",
+            ),
+            Self::Tls(problem) | Self::Users(problem) => f.write_str(problem),
+            Self::OpenHttp => f.write_str(
+                "other machines can reach the address of --http: set --requirepass (or --aclfile)",
+            ),
+            Self::Setting { name, reason } => write!(f, "setting `{name}`: {reason}"),
+            Self::Runtime(error) => write!(f, "cannot start: {error}"),
+            Self::Unsaved { problem, keys } => {
+                write!(f, "stopped, but the latest changes could not be written to disk: {problem}")?;
+                let others = keys.len().saturating_sub(NAMED);
+                for (index, key) in keys.iter().take(NAMED).enumerate() {
+                    let before =
+                        if index == 0 { "\nlost here, unless another site has them: " } else { ", " };
+                    write!(f, "{before}`{}`", key.escape_ascii())?;
+                }
+                if others == 0 { Ok(()) } else { write!(f, " and {others} more") }
+            }
+        }
+    }
+}
+
+impl std::error::Error for StartError {}

@@ -1,0 +1,190 @@
+//! The background tasks of the server and of each shard. Those of a shard end when it moves to another server.
+
+use std::io;
+use std::rc::Rc;
+use std::sync::mpsc::{TrySendError, sync_channel};
+use std::time::Duration;
+
+use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local, yield_now};
+use tokio::time::{MissedTickBehavior, sleep};
+
+use super::range_moves;
+use super::start::OpenedShard;
+use crate::logging::Level;
+use crate::net::tls::modification_times;
+use crate::replication::relay::relay_all;
+use crate::replication::{handshake, shared_log};
+use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
+use crate::shard::Shard;
+use crate::shard::saves::write_rdb;
+use crate::small_map::SmallMap;
+use crate::tasks::{TICK, essential, spawn};
+
+/// A commit follows when clients were served this many times in a row without sending a command.
+const LOOKS: usize = 2;
+
+/// Maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
+const MAX_YIELDS: usize = 16;
+
+/// Number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
+const ENOUGH: u64 = 1000;
+
+/// Size of the chunks in which the content is written; clients are served between them.
+const CHUNK: usize = 128 << 10;
+
+/// Maximum number of chunks that wait for the disk.
+const WAITING: usize = 8;
+
+/// Time after which the server looks again whether it can go on.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// Interval at which the files of certificates are compared with what was read.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Spawns all background tasks of a server that has just started.
+pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
+    spawn(essential(reload_certificates(Rc::clone(server))));
+    if server.borrow().ranges.is_none() {
+        return opened.into_iter().for_each(|opened| spawn_shard(server, opened));
+    }
+    let mut tasks = SmallMap::new();
+    opened.into_iter().for_each(|opened| tasks.insert(opened.range, spawn_movable(server, opened)));
+    spawn(essential(relay_all(Rc::clone(server))));
+    spawn(essential(range_moves::move_all(Rc::clone(server), tasks)));
+}
+
+/// Spawns the tasks of a shard as one task, which can be aborted.
+pub(super) fn spawn_movable(server: &ServerHandle, opened: OpenedShard) -> JoinHandle<()> {
+    let tasks = LocalSet::new();
+    let guard = tasks.enter();
+    spawn_shard(server, opened);
+    drop(guard);
+    spawn(tasks)
+}
+
+fn spawn_shard(server: &ServerHandle, opened: OpenedShard) {
+    let shard = ShardHandle::new(server, opened.range);
+    spawn_local(essential(commit_all(shard.clone())));
+    spawn_local(essential(release_all(shard.clone())));
+    spawn(essential(tick_all(shard.clone())));
+    spawn(essential(evict_all(shard.clone())));
+    spawn(essential(save_all(shard.clone())));
+    spawn(essential(shared_log::serve(shard.clone(), opened.effects.engine_requests)));
+    spawn(essential(handshake::dial_all(shard, opened.effects.dials)));
+}
+
+/// Commits the changes of each turn as one frame, and makes snapshots in chunks.
+async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
+    let requested = shard.get()?.commit_requested();
+    loop {
+        requested.notified().await;
+        // Other clients may have sent commands meanwhile. Their changes go into the same frame.
+        let first = shard.global().stats.commands;
+        let mut commands = first;
+        let mut quiet = 0;
+        for _ in 0..MAX_YIELDS {
+            yield_now().await;
+            let before = std::mem::replace(&mut commands, shard.global().stats.commands);
+            quiet = if commands == before { quiet + 1 } else { 0 };
+            if quiet == LOOKS || commands.saturating_sub(first) >= ENOUGH {
+                break;
+            }
+        }
+        shard.with(Shard::commit)?;
+        while shard.with(Shard::save_snapshot_chunk)? {
+            yield_now().await;
+        }
+    }
+}
+
+/// Sends replies when the disk's thread has written what they depend on.
+async fn release_all(shard: ShardHandle) -> Result<(), ShardMoved> {
+    let mut progress = shard.get()?.wal.disk().progress();
+    while progress.changed().await.is_ok() {
+        shard.with(|shard, global| shard.note_disk_progress(&global.config))?;
+    }
+    Ok(())
+}
+
+async fn tick_all(shard: ShardHandle) -> Result<(), ShardMoved> {
+    let mut ticks = tokio::time::interval(TICK);
+    // After a long tick, others would follow at once, and clients and links would have to wait for all of them.
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        shard.server().borrow_mut().tick(shard.range());
+        while shard.with(Shard::expire)? {
+            yield_now().await;
+        }
+    }
+}
+
+/// Continues to evict keys between the turns of clients.
+async fn evict_all(shard: ShardHandle) -> Result<(), ShardMoved> {
+    let wake = Rc::clone(shard.get()?.eviction_waker());
+    loop {
+        wake.notified().await;
+        if shard.with(|shard, global| shard.holds_eviction(global))? {
+            sleep(PAUSE).await;
+        } else {
+            yield_now().await;
+        }
+        shard.with(Shard::enforce_maxmemory)?;
+    }
+}
+
+/// Writes `dump.rdb` whenever a client requests it.
+async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
+    let requested = shard.get()?.saves.requested();
+    loop {
+        while shard.get()?.saves.is_running() {
+            // The changes of a script belong together.
+            wait_for_script(shard.server()).await;
+            shard.with(|shard, _| shard.saves.begin(&mut shard.site.store))?;
+            let result = save(&shard).await;
+            shard.with(|shard, _| {
+                shard.saves.end(result);
+                shard.notify_progress();
+            })?;
+        }
+        requested.notified().await;
+    }
+}
+
+async fn save(shard: &ShardHandle) -> io::Result<()> {
+    let directory = shard.get()?.directory().to_owned();
+    let (sender, chunks) = sync_channel(WAITING);
+    let file = spawn_blocking(move || write_rdb(&directory, &chunks));
+    loop {
+        let chunk = shard.get()?.site.store.save_chunk(CHUNK);
+        let mut chunk =
+            chunk.ok_or_else(|| io::Error::other("the data was replaced by a snapshot from another site"))?;
+        let is_last = chunk.1;
+        while let Err(error) = sender.try_send(chunk) {
+            let TrySendError::Full(same) = error else {
+                shard.get()?.site.store.end_save();
+                return file.await?;
+            };
+            chunk = same;
+            sleep(PAUSE).await;
+        }
+        if is_last {
+            return file.await?;
+        }
+        yield_now().await;
+    }
+}
+
+/// Reads the certificates again when their files change.
+async fn reload_certificates(server: ServerHandle) {
+    let mut seen = modification_times(&server.borrow().global.config.tls);
+    loop {
+        sleep(CERTIFICATE_INTERVAL).await;
+        let mut server = server.borrow_mut();
+        let times = modification_times(&server.global.config.tls);
+        // A failure is logged. The next file may complete the change.
+        if std::mem::replace(&mut seen, times) != times && server.reload_certificates().is_ok() {
+            server.global.logger.log(Level::Notice, "TLS: the certificates were reloaded");
+        }
+    }
+}

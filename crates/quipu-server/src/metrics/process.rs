@@ -1,0 +1,51 @@
+//! The memory and the CPU time of the process.
+
+use rustix::process::{Resource, getrlimit};
+
+/// Returns the allocated memory in bytes. Without a counting allocator, that is the memory of the process without its files.
+pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
+    if let Some(allocated) = allocator {
+        return allocated();
+    }
+    let [all, files] = resident();
+    all.saturating_sub(files)
+}
+
+/// Returns the memory that the process takes, and the part of it that belongs to files, such as the program itself.
+pub(crate) fn resident() -> [u64; 2] {
+    let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let mut pages = pages.split(' ').skip(1).map(|pages| pages.parse().unwrap_or(0));
+    let size = rustix::param::page_size() as u64;
+    [pages.next().unwrap_or(0) * size, pages.next().unwrap_or(0) * size]
+}
+
+/// Returns the memory of the machine in bytes, or 0 if the system does not report it.
+pub(crate) fn of_machine() -> u64 {
+    let lines = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let kilobytes = lines
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    kilobytes.unwrap_or(0) * 1024
+}
+
+/// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its address space. Returns
+/// 0 if the system reports none of them.
+pub(crate) fn available_memory() -> u64 {
+    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
+    let groups = read("/proc/self/cgroup");
+    let own = groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default();
+    let files = [&format!("{own}/memory.max"), "memory.max", "memory/memory.limit_in_bytes"];
+    let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
+    let others = [Some(of_machine()), getrlimit(Resource::As).current];
+    of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
+}
+
+/// Returns the CPU time of a process or thread in seconds: that of the program, and that of the system for it. Both are 0 if the
+/// system does not report them.
+pub(crate) fn cpu_time(of: &str) -> [f64; 2] {
+    let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
+    // The program's name comes first, can contain spaces, and ends with a bracket. Times are in hundredths of a second.
+    let fields: Vec<&str> = status.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
+    let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u32>().ok()).unwrap_or(0);
+    [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)
+}

@@ -1,0 +1,112 @@
+//! The slow log: the latest commands that took long.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use quipu_store::Output;
+
+/// Maximum number of arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
+const MAX_ARGS: usize = 32;
+
+const BYTES: usize = 128;
+
+/// Constant-time commands are measured only if the limit for slow commands is below this, in microseconds.
+const QUICK: i64 = 1000;
+
+/// The latest slow commands.
+pub(crate) struct SlowLog {
+    /// The limit in microseconds. If it is negative, nothing is measured.
+    pub(crate) slower_than: i64,
+    pub(crate) longest: usize,
+    next: i64,
+    entries: VecDeque<SlowEntry>,
+}
+
+struct SlowEntry {
+    id: i64,
+    seconds: u64,
+    micros: u128,
+    args: Vec<Vec<u8>>,
+    address: String,
+    client: Vec<u8>,
+}
+
+impl Default for SlowLog {
+    fn default() -> Self {
+        Self { slower_than: 10_000, longest: 128, next: 0, entries: VecDeque::new() }
+    }
+}
+
+impl SlowLog {
+    /// Returns true if the command must be measured.
+    #[inline]
+    pub(crate) const fn measures(&self, is_quick: bool) -> bool {
+        self.slower_than >= 0 && (!is_quick || self.slower_than < QUICK)
+    }
+
+    /// Notes a command if it was slow. Its arguments from the position `secrets` on are redacted.
+    pub(crate) fn note(
+        &mut self,
+        took: Duration,
+        now: u64,
+        address: &str,
+        name: &[u8],
+        args: &[&[u8]],
+        secrets: usize,
+    ) {
+        let micros = took.as_micros();
+        if self.slower_than < 0 || micros < u128::from(self.slower_than.unsigned_abs()) {
+            return;
+        }
+        self.entries.push_front(SlowEntry {
+            id: self.next,
+            seconds: now / 1000,
+            micros,
+            args: shortened(args, secrets),
+            address: address.to_owned(),
+            client: name.to_vec(),
+        });
+        self.next += 1;
+        self.entries.truncate(self.longest);
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.entries.clear();
+    }
+
+    /// Writes the newest entries.
+    pub(crate) fn show(&self, max: usize, out: &mut dyn Output) {
+        out.array(max.min(self.entries.len()));
+        for entry in self.entries.iter().take(max) {
+            out.array(6);
+            out.integer(entry.id);
+            out.integer(i64::try_from(entry.seconds).unwrap_or(i64::MAX));
+            out.integer(i64::try_from(entry.micros).unwrap_or(i64::MAX));
+            out.array(entry.args.len());
+            entry.args.iter().for_each(|arg| out.bulk(arg));
+            out.bulk(entry.address.as_bytes());
+            out.bulk(&entry.client);
+        }
+    }
+}
+
+fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
+    let shown = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
+    let short = |arg: &&[u8]| match arg.split_at_checked(BYTES) {
+        Some((begin, rest)) if !rest.is_empty() => {
+            [begin, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
+        }
+        _ => arg.to_vec(),
+    };
+
+    let shown_arg = |(at, arg)| if at < secrets { short(arg) } else { b"(redacted)".to_vec() };
+    let mut short: Vec<_> = args[..shown].iter().enumerate().map(shown_arg).collect();
+    if shown < args.len() {
+        short.push(format!("... ({} more arguments)", args.len() - shown).into_bytes());
+    }
+    short
+}

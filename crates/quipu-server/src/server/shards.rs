@@ -1,0 +1,96 @@
+//! The shards of a server, by their ranges.
+
+use quipu_store::{Store, ordered};
+
+use crate::shard::Shard;
+
+/// The shards that a server holds. There is at least one.
+pub(crate) struct Shards {
+    /// The shard that the server has held longest. It runs commands without keys.
+    first: Shard,
+    /// The other shards, the oldest first.
+    rest: Vec<Shard>,
+}
+
+impl Shards {
+    pub(crate) const fn new(first: Shard) -> Self {
+        Self { first, rest: Vec::new() }
+    }
+
+    #[inline]
+    pub(crate) const fn has_several(&self) -> bool {
+        !self.rest.is_empty()
+    }
+
+    pub(crate) const fn first(&self) -> &Shard {
+        &self.first
+    }
+
+    pub(crate) const fn first_mut(&mut self) -> &mut Shard {
+        &mut self.first
+    }
+
+    /// Returns the shard of a range, unless another server holds that.
+    #[inline]
+    pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
+        self.iter().find(|shard| shard.range() == range)
+    }
+
+    /// Returns the shard of a range for changes, unless another server holds that.
+    #[inline]
+    pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
+        self.iter_mut().find(|shard| shard.range() == range)
+    }
+
+    /// Returns the shard of a range, or the first one if the range has moved away.
+    #[inline]
+    pub(crate) fn get_or_first(&self, range: u16) -> &Shard {
+        self.rest.iter().find(|shard| shard.range() == range).unwrap_or(&self.first)
+    }
+
+    /// Returns the shard of a range for changes, or the first one if the range has moved away.
+    #[inline]
+    pub(crate) fn get_or_first_mut(&mut self, range: u16) -> &mut Shard {
+        self.rest.iter_mut().find(|shard| shard.range() == range).unwrap_or(&mut self.first)
+    }
+
+    pub(crate) fn holds(&self, range: u16) -> bool {
+        self.get(range).is_some()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Shard> {
+        std::iter::once(&self.first).chain(&self.rest)
+    }
+
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Shard> {
+        std::iter::once(&mut self.first).chain(&mut self.rest)
+    }
+
+    pub(crate) fn stores_mut(&mut self) -> impl Iterator<Item = &mut Store> {
+        self.iter_mut().map(|shard| &mut shard.site.store)
+    }
+
+    /// Returns the sum of a number over all shards.
+    pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {
+        self.iter().map(number).sum()
+    }
+
+    /// Returns the ranges of all shards, ascending.
+    pub(crate) fn ranges(&self) -> Vec<u16> {
+        let mut ranges: Vec<u16> = self.iter().map(Shard::range).collect();
+        ordered::sort(&mut ranges);
+        ranges
+    }
+
+    pub(crate) fn add(&mut self, shard: Shard) {
+        self.rest.push(shard);
+    }
+
+    /// Removes a shard, unless it is the only one.
+    pub(crate) fn remove(&mut self, range: u16) {
+        if self.first.range() == range && self.has_several() {
+            self.first = self.rest.remove(0);
+        }
+        self.rest.retain(|shard| shard.range() != range);
+    }
+}

@@ -1,0 +1,141 @@
+//! The users of a server, which are kept in its stores, and the check of their permissions.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quipu_site::Site;
+use quipu_store::CommandSpec;
+
+use super::Server;
+use crate::acl::{Denial, Occasion, User, denial_error, file, store_user};
+use crate::registry::client::Client;
+
+/// The first format in which `FLUSHALL` leaves the reserved key.
+const FORMAT: u8 = 5;
+
+impl Server {
+    /// Returns the error if the client's user may not run a command, and notes it in the log.
+    #[inline]
+    pub(crate) fn deny(
+        &mut self,
+        client: &Client,
+        command: &CommandSpec,
+        args: &[&[u8]],
+        occasion: Occasion,
+    ) -> Option<String> {
+        if self.acl.is_on() { self.check_user(client, command, args, occasion) } else { None }
+    }
+
+    #[cold]
+    fn check_user(
+        &mut self,
+        client: &Client,
+        command: &CommandSpec,
+        args: &[&[u8]],
+        occasion: Occasion,
+    ) -> Option<String> {
+        let user = client.user.borrow();
+        let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
+            let option = self.acl.users().denied_option(&user, command, args)?;
+            return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
+        };
+        let (reason, object) = match denial {
+            Denial::Command => ("command", name.as_bytes()),
+            Denial::Key(at) => ("key", args[at]),
+            Denial::Channel(at) => ("channel", args[at]),
+        };
+        let context = match occasion {
+            Occasion::Script => "lua",
+            Occasion::Sent if client.state.get().queued.is_none() => "toplevel",
+            _ => "multi",
+        };
+        self.note_denial(client, &user, [reason, context], object);
+        Some(denial_error(occasion, denial, name))
+    }
+
+    /// Notes in `ACL LOG` that a user was not allowed to do something. `kind` is the reason and the context.
+    pub(crate) fn note_denial(
+        &mut self,
+        client: &Client,
+        user: &str,
+        kind: [&'static str; 2],
+        object: &[u8],
+    ) {
+        let info = self.describe_client(client);
+        self.acl.log.note(user, kind, object, &info, self.now());
+    }
+
+    /// Changes the users of a range, or removes those without rules, at all sites. Fails with the error reply.
+    pub(crate) fn store_users(&mut self, range: u16, users: &[(&str, Option<&User>)]) -> Result<(), String> {
+        let shard = self.shards.get_or_first_mut(range);
+        shard.refusal(&self.global.config, true, false).map_or(Ok(()), Err)?;
+        if shard.site.store.format() < FORMAT {
+            return Err("ERR some sites of the cluster run an older Quipu, which has no users".to_owned());
+        }
+        for (name, user) in users {
+            store_user(&mut shard.site.store, name, *user);
+        }
+        self.read_users();
+        Ok(())
+    }
+
+    /// Reads the users, and disconnects clients whose users no longer exist, or may not use their channels any more.
+    pub(crate) fn read_users(&mut self) {
+        let Self { acl, shards, global, .. } = self;
+        acl.read(&shards.first().site.store, &global.config);
+        for shard in shards.iter_mut() {
+            shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), global.gauges())));
+        }
+        let user = |client: &Client| acl.users().get(&client.user.borrow());
+        let mut ended: Vec<u64> =
+            global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id).collect();
+        for (is_pattern, name, client) in global.channels.subscribers() {
+            if !user(client).is_some_and(|user| user.allows_channel(name, is_pattern)) {
+                ended.push(client.id);
+            }
+        }
+        for id in ended {
+            global.clients.kill(id);
+        }
+    }
+
+    /// Reads the ACL file at the start, if it is not the one that the cluster has read or written last. A new site takes the users of
+    /// its cluster.
+    pub(crate) fn load_new_users(&mut self, range: u16) -> Result<(), String> {
+        let Some(path) = self.global.config.acl_file.clone() else { return Ok(()) };
+        let (text, _) = file::read(self.acl.catalog(), &path)?;
+        let is_done =
+            |site: &Site| site.is_loading() || site.only_reads() || file::is_known(&site.store, &text);
+        if self.shards.get(range).is_none_or(|shard| is_done(&shard.site)) {
+            Ok(())
+        } else {
+            self.load_users(range, &path)
+        }
+    }
+
+    /// Replaces all users of a range by those of an ACL file.
+    pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), String> {
+        let (text, users) = file::read(self.acl.catalog(), path)?;
+        let before = Arc::clone(self.acl.users());
+        let removed =
+            before.iter().filter(|(name, _)| !users.contains_key(*name)).map(|(name, _)| (&**name, None));
+        let kept = users.iter().map(|(name, user)| (&**name, Some(user)));
+        self.store_users(range, &removed.chain(kept).collect::<Vec<_>>())?;
+        self.note_file(range, &text);
+        Ok(())
+    }
+
+    /// Writes all users to an ACL file, and notes that in a range.
+    pub(crate) fn save_users(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
+        let text = self.acl.users().text();
+        file::write(path, &text)?;
+        self.note_file(range, &text);
+        Ok(())
+    }
+
+    fn note_file(&mut self, range: u16, text: &str) {
+        if let Some(shard) = self.shards.get_mut(range).filter(|shard| !shard.site.only_reads()) {
+            file::note_known(&mut shard.site.store, text);
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! The way of changes through a shard: commits, the effects of the site, and the release of replies.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use quipu_crdt::NodeName;
+use quipu_site::Input;
+use quipu_site::{Effect, READERS, Site, SnapshotStep, Wal};
+
+use super::Shard;
+use super::backlog::max_unsynced;
+use super::global::Global;
+use crate::clock::{now, steady};
+use crate::config::{Config, Fsync};
+use crate::logging::Level;
+use crate::registry::outgoing::Outgoing;
+use crate::storage::compaction::Chore;
+use crate::storage::disk::DiskProgress;
+use crate::storage::wal::FileWal;
+
+/// Longest time for which a transaction or script waits for one sync.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Shard {
+    /// Appends the changes since the last commit to the WAL as one frame, and wakes the links.
+    pub(crate) fn commit(&mut self, global: &mut Global) {
+        if global.has_script() {
+            // All changes of a script are in one frame.
+            return;
+        }
+        let end = self.wal.end();
+        self.site.commit(&mut self.wal, now());
+        self.invalidate(global, None);
+        global.tracking.broadcast(&global.clients);
+        let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
+        let begin = global.latency.begin();
+        self.wal.write(is_urgent);
+        global.latency.end("aof-write", begin, self.site.store.now());
+        if self.site.has_unsynced_escrow(&self.wal) {
+            self.wal.disk().sync();
+        }
+        if self.wal.end() != end {
+            self.notify_progress();
+        }
+        self.held.note_commit(self.wal.end());
+        self.release_replies(&global.config);
+        self.backlog.update(&self.site.store, &self.wal, global.config.max_memory);
+        self.free_lazily();
+    }
+
+    /// Moves the complete frames of a large transaction or script to the disk. Its client cannot yield, so this blocks the thread.
+    #[inline]
+    pub(crate) fn spill(&mut self, config: &Config) {
+        if self.site.store.outbox.uncommitted_bytes() as u64 > max_unsynced(config.max_memory) {
+            self.spill_frames();
+        }
+    }
+
+    #[cold]
+    fn spill_frames(&mut self) {
+        if self.wal.disk().has_problem() {
+            return;
+        }
+        for frame in self.site.store.outbox.take_sealed() {
+            self.wal.append(frame, steady());
+        }
+        self.wal.write(true);
+        self.wal.disk().wait_for_sync(SYNC_TIMEOUT);
+        self.wal.free_frames(0);
+        self.notify_progress();
+    }
+
+    /// Makes a client's replies wait until everything that they depend on is durable.
+    ///
+    /// The client's changes are before the position `wrote`. They must be with the operating system, which keeps them if the process is
+    /// killed. With `--fsync always` or `log`, replies to reads wait as well, because they can show changes of other clients.
+    pub(crate) fn hold_replies(&mut self, config: &Config, outgoing: &Rc<Outgoing>, wrote: u64) {
+        let client = outgoing.client();
+        let decided = client.decided.get().filter(|(range, _)| *range == self.range);
+        if decided.is_some() {
+            client.decided.set(None);
+        }
+        if matches!(config.fsync, Fsync::Always | Fsync::Log) || wrote > self.wal.written() {
+            self.held.push(outgoing, wrote, decided.map_or(0, |(_, end)| end));
+            self.request_commit();
+        }
+    }
+
+    pub(crate) const fn has_held_replies(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Sends the replies that no longer have to wait. A sale from a stock is always on disk before its reply.
+    fn release_replies(&mut self, config: &Config) {
+        if self.held.is_empty() {
+            return;
+        }
+        let DiskProgress { mut done, mut is_stuck, .. } = self.wal.disk().durable();
+        if self.site.has_unsynced_escrow(&self.wal) {
+            done = done.min(self.wal.synced());
+        }
+        if config.fsync == Fsync::Log {
+            let known = self.site.known_to_shared_log();
+            is_stuck |= known.is_none();
+            done = done.min(known.unwrap_or(0));
+        }
+        self.held.release(done, is_stuck);
+    }
+
+    /// Continues everything that has waited for the disk, after it has written or synced something.
+    pub(crate) fn note_disk_progress(&mut self, config: &Config) {
+        self.release_replies(config);
+        self.backlog.update(&self.site.store, &self.wal, config.max_memory);
+        if self.site.is_snapshotting() {
+            self.request_commit();
+        }
+        if self.site.has_unconfirmed() || self.site.take_withheld() {
+            self.notify_progress();
+        }
+    }
+
+    /// Passes an event to the site, and carries out its effects. The next commit writes what it has appended to the WAL.
+    pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
+        let is_message = matches!(input, Input::Received(..));
+        let has_grown = self.drive(global, |site, wal, effects| site.step(input, wal, now(), effects));
+        if is_message
+            && has_grown
+            && let Some(following) = global.migration.following()
+        {
+            following.progress.note_changes();
+        }
+    }
+
+    /// Lets the site act, and carries out the effects. Returns true if the WAL has grown.
+    pub(super) fn drive(
+        &mut self,
+        global: &mut Global,
+        act: impl FnOnce(&mut Site, &mut FileWal, &mut Vec<Effect>),
+    ) -> bool {
+        let end = self.wal.end();
+        let removed = self.site.store.lookups().removed;
+        let mut effects = std::mem::take(&mut self.effects);
+        act(&mut self.site, &mut self.wal, &mut effects);
+        self.count_remote_evictions(global, removed);
+        let has_grown = self.wal.end() != end;
+        if has_grown {
+            self.notify_progress();
+        }
+        effects.drain(..).for_each(|effect| self.carry_out(global, effect));
+        self.effects = effects;
+        self.invalidate(global, None);
+        has_grown
+    }
+
+    fn carry_out(&mut self, global: &mut Global, effect: Effect) {
+        match effect {
+            Effect::Send(name, message) => self.send(global, name, message),
+            Effect::Unlink(name, reason) => {
+                if let Some(link) = self.links.get_mut(name) {
+                    link.close(reason);
+                }
+            }
+            Effect::Answer(number, outcome) => {
+                match self.requests.wake(number) {
+                    Some(task) if !self.site.may_forward() => {
+                        global.notifier(&mut self.site.store).report_served(task, &outcome)
+                    }
+                    Some(_) => {}
+                    None => self.notify_progress(),
+                }
+                self.requests.add_answer(number, outcome);
+            }
+            // The receivers live as long as the shard's tasks.
+            Effect::Dial(address) => _ = self.dials.send(address),
+            Effect::SharedLog(request) => _ = self.engine_requests.send(request),
+            Effect::Snapshot(SnapshotStep::Begin) => {
+                self.wal.disk().keep(Chore::BeginSnapshot);
+                self.request_commit();
+            }
+            Effect::Snapshot(SnapshotStep::Part(part)) => self.wal.disk().keep(Chore::SnapshotPart(part)),
+            Effect::Snapshot(SnapshotStep::End(position)) => {
+                self.wal.disk().keep(Chore::EndSnapshot(position))
+            }
+            Effect::DropWalBefore(position) => self.wal.forget(position),
+            Effect::Confirmed => {
+                self.release_replies(&global.config);
+                self.confirmed.send_replace(());
+                self.free_frames();
+            }
+            Effect::Publish { channel, payload } => {
+                global.channels.publish(&channel, &payload);
+                self.links.miss_at_unlinked(&channel, &global.channels);
+            }
+            Effect::Subscribers(name, numbers) => {
+                if let Some(link) = self.links.get_mut(name) {
+                    link.subscribers_mut().learn(numbers);
+                }
+            }
+            Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
+        }
+    }
+
+    fn send(&mut self, global: &mut Global, name: NodeName, message: Vec<u8>) {
+        global.stats.sent_to_sites += message.len() as u64;
+        if self.site.only_reads() {
+            if let Some(session) = self.nats() {
+                session.ask(name.as_str(), message);
+            }
+        } else if name.as_str() == READERS {
+            self.publish_to_unlinked(global, message.into());
+        } else if self.links.get_mut(name).is_some_and(|link| link.send(message, &global.channels)) {
+            self.update_congestion(global);
+        }
+    }
+
+    /// Sets the store's clock, which stands still for a script.
+    pub(crate) fn set_time(&mut self, global: &Global) {
+        if !global.has_script() {
+            self.site.set_time(now());
+        }
+    }
+
+    /// Restarts the silence of all linked sites, after a time in which this site has not read its links.
+    pub(crate) fn excuse_silence(&mut self, global: &Global) {
+        self.set_time(global);
+        self.links.iter().for_each(|(name, _)| self.site.note_alive(name));
+    }
+
+    /// Does the periodic work, every tenth of a second.
+    pub(crate) fn tick(&mut self, global: &mut Global) {
+        self.links.tick(&self.logger);
+        self.update_congestion(global);
+        global.update_relay_congestion();
+        if global.has_script() {
+            return;
+        }
+        if !self.site.is_loading() {
+            self.links.retain_members(&mut |name| self.site.members().contains_key(name.as_str()));
+            self.is_current |= self.site.known_to_shared_log().is_some();
+        }
+        self.free_lazily();
+        self.enforce_maxmemory(global);
+        self.site.limit_replies(global.clients.ordinary_reply_limit(global.config.max_memory));
+        self.sync_scripts(&global.config);
+        self.log_disk_problems();
+        self.site.expect_link(self.links.has_connection());
+        self.set_time(global);
+        self.log_clock_events();
+        // Keys that have just expired are reported before they are removed.
+        self.report_expired(global);
+        let disk = self.wal.disk();
+        if let Some(ended) = disk.ended().filter(|ended| self.last_snapshot != Some(*ended)) {
+            let size = disk.last_snapshot().filter(|saved| *saved >= ended).map(|_| disk.snapshot_size());
+            self.last_snapshot = Some(ended);
+            self.step(global, Input::SnapshotSaved(ended, size));
+        }
+        self.step(global, Input::Tick);
+        self.commit(global);
+        self.home_health.tick(&mut self.site, &self.wal, &self.directory, &self.logger);
+        self.free_frames();
+    }
+
+    fn log_disk_problems(&mut self) {
+        let disk = self.wal.disk();
+        let problem = if disk.has_problem() { disk.problem() } else { None };
+        for warning in disk.take_warnings() {
+            self.logger.log(Level::Warning, warning);
+        }
+        self.logger.wal_problem(problem.as_deref());
+    }
+
+    /// Logs when the site begins or ceases to ignore its host's clock.
+    fn log_clock_events(&mut self) {
+        for state in self.site.take_clock_events() {
+            let Some(error) = state.error else {
+                self.logger.log(Level::Notice, "the clock of this host is used again");
+                continue;
+            };
+            let seconds = error.unsigned_abs().div_ceil(1000);
+            let side = if error > 0 { "ahead" } else { "behind" };
+            let text = format!(
+                "the clock of this host is wrong ({seconds} s {side}): until it is corrected, the site keeps the time of its \
+                 cluster and does not become the home"
+            );
+            self.logger.log(Level::Warning, text);
+        }
+    }
+
+    /// Removes some expired keys. Returns true if there may be more.
+    pub(crate) fn expire(&mut self, global: &mut Global) -> bool {
+        if global.has_script() {
+            return false;
+        }
+        let begin = global.latency.begin();
+        let has_more = self.site.expire(now());
+        global.latency.end("expire-cycle", begin, self.site.store.now());
+        self.commit(global);
+        has_more
+    }
+
+    /// Saves the next chunk of a snapshot. Returns false if there is none, or enough of them wait for the disk.
+    pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
+        if global.has_script() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
+            return false;
+        }
+        self.commit(global);
+        self.step(global, Input::SnapshotRoom);
+        true
+    }
+
+    /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
+    fn free_frames(&mut self) {
+        let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
+        self.wal.free_frames(linked.map(|(_, peer)| peer.known()).min().unwrap_or(u64::MAX));
+    }
+}

@@ -1,0 +1,175 @@
+//! Running a command of the store, with the notifications that follow from it.
+
+use quipu_site::{Refusal, Site};
+use quipu_store::{CommandSpec, Database, Output};
+
+use super::Shard;
+use super::global::Global;
+use crate::clock::now;
+use crate::config::{Config, Fsync};
+use crate::logging::Level;
+
+/// The error for a command that needs memory beyond `maxmemory`.
+pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
+impl Shard {
+    /// Runs a command of the store in a database, and publishes its keyspace events.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(crate) fn run(
+        &mut self,
+        global: &mut Global,
+        database: Database,
+        command: &CommandSpec,
+        args: &[&[u8]],
+        out: &mut dyn Output,
+    ) {
+        self.with_events(global, database, command, args, |site| {
+            quipu_store::run(&mut site.store, database, command, &args[1..], out)
+        });
+    }
+
+    /// Runs `act`, which executes a command, and publishes the command's keyspace events if they are enabled.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(crate) fn with_events<T>(
+        &mut self,
+        global: &mut Global,
+        database: Database,
+        command: &CommandSpec,
+        args: &[&[u8]],
+        act: impl FnOnce(&mut Site) -> T,
+    ) -> T {
+        let before = (command.writes && global.events.is_on()).then(|| {
+            // The command can replace a key that has just expired.
+            self.report_expired(global);
+            global.notifier(&mut self.site.store).before(database, command, args)
+        });
+        let result = act(&mut self.site);
+        if let Some(before) = before {
+            global.notifier(&mut self.site.store).report(before);
+        }
+        result
+    }
+
+    /// Notes the keys that a client reads with a command, if it uses tracking.
+    #[inline]
+    pub(crate) fn track_reads(
+        &mut self,
+        global: &Global,
+        client: u64,
+        database: usize,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) {
+        if global.tracking.is_on() && !command.writes {
+            global.tracking.note_reads(
+                &mut self.site.store,
+                global.config.max_memory,
+                client,
+                database,
+                &command.keys_of(args),
+            );
+        }
+    }
+
+    /// Tells tracking clients which of their keys have changed. `author` is the client that has made the latest changes.
+    #[inline]
+    pub(crate) fn invalidate(&mut self, global: &mut Global, author: Option<u64>) {
+        global.tracking.invalidate(&mut self.site.store, &global.clients, author);
+    }
+
+    /// Reports the keys that have expired since the last call to subscribers and tracking clients. Each site does so for itself.
+    pub(super) fn report_expired(&mut self, global: &mut Global) {
+        let store = &mut self.site.store;
+        let now = store.now();
+        let since = std::mem::replace(&mut self.expired_until, now);
+        if now < since {
+            // The clock was set back, and expired keys have appeared again.
+            store.tracking.note_all();
+        }
+        if global.events.includes('x') || global.tracking.is_on() {
+            for name in store.keys.expired(since, now) {
+                store.tracking.note(&name);
+                global.notifier(store).notify('x', "expired", &name);
+            }
+            self.invalidate(global, None);
+        }
+    }
+
+    /// Serves the clients that wait for elements which the last command has added.
+    #[inline]
+    pub(crate) fn serve_blocked(&mut self, global: &mut Global) {
+        if self.site.store.watches.has_ready() {
+            self.serve_ready(global);
+        }
+    }
+
+    #[cold]
+    fn serve_ready(&mut self, global: &mut Global) {
+        self.drive(global, |site, wal, effects| site.serve_waiting(wal, now(), effects));
+        self.request_commit();
+    }
+
+    /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
+    pub(crate) fn sync_scripts(&mut self, config: &Config) {
+        self.site.store.scripts.limit(usize::try_from(config.max_memory).ok().filter(|max| *max > 0));
+        let log = self.site.store.scripts.take_log();
+        for (level, text) in log.messages {
+            let level = [Level::Debug, Level::Verbose, Level::Notice].get(usize::from(level)).copied();
+            self.logger.log(level.unwrap_or(Level::Warning), format!("script: {text}"));
+        }
+        if log.dropped > 0 {
+            self.logger
+                .log(Level::Notice, format!("scripts log too much: {} messages were dropped", log.dropped));
+        }
+    }
+
+    /// Returns the reason for which commands on keys are refused now: all of them, those that write, or those that need memory.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(crate) fn refusal(&self, config: &Config, writes: bool, grows: bool) -> Option<String> {
+        let refusal = self.site.refusal(grows);
+        let refuses_writes =
+            || self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads();
+        if refusal.is_none() && !(writes && refuses_writes()) {
+            return None;
+        }
+        self.explain(config, refusal)
+    }
+
+    /// Returns the reason for which one call is refused. It may do less than other calls of its command.
+    #[cold]
+    pub(crate) fn refusal_of_call(
+        &self,
+        config: &Config,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Option<String> {
+        // A script fails at its first write.
+        let only_reads = command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
+        self.refusal(config, command.writes && !only_reads, command.grows && !only_reads)
+    }
+
+    /// Returns true if writes need the shared log, and it cannot be reached.
+    fn lacks_shared_log(&self, config: &Config) -> bool {
+        config.fsync == Fsync::Log && self.site.known_to_shared_log().is_none()
+    }
+
+    #[cold]
+    fn explain(&self, config: &Config, refusal: Option<Refusal>) -> Option<String> {
+        let text = match refusal {
+            Some(Refusal::Loading) => "LOADING this site is receiving a snapshot from its cluster",
+            Some(Refusal::Full) => OUT_OF_MEMORY,
+            None if self.site.only_reads() => "READONLY You can't write against a read only replica.",
+            None if self.lacks_shared_log(config) => {
+                "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
+            }
+            None => &format!(
+                "MISCONF the write-ahead log cannot be written ({}): writes are refused until it can",
+                self.wal.disk().problem()?
+            ),
+        };
+        Some(text.to_owned())
+    }
+}

@@ -1,0 +1,111 @@
+//! The script that is paused, so that other clients are served.
+//!
+//! While a script is paused, the store must not change. Commands on keys wait for its end, or are refused with `BUSY` after a while.
+//! Nothing is committed, and messages of other sites wait.
+
+use std::time::{Duration, Instant};
+
+use quipu_store::{Output, Script};
+
+use crate::clock;
+
+/// The errors of commands that a script or a function has kept waiting. Clients know them from Redis.
+const BUSY: [&str; 2] = [
+    "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
+    "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
+];
+
+/// The paused script of a server, if there is one.
+#[derive(Default)]
+pub(crate) struct PausedScript(Option<Running>);
+
+struct Running {
+    /// The name of the function that runs, if it is one of a library, and the arguments of its call.
+    function: Option<(String, Vec<Vec<u8>>)>,
+    since: Instant,
+    client: u64,
+    has_written: bool,
+    is_killed: bool,
+}
+
+impl Running {
+    fn busy(&self) -> &'static str {
+        BUSY[usize::from(self.function.is_some())]
+    }
+}
+
+impl PausedScript {
+    #[inline]
+    pub(crate) const fn is_some(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Notes that the script of a client, which `args` have called, has paused for the first time.
+    pub(crate) fn begin(&mut self, client: u64, script: &Script, args: &[&[u8]]) {
+        let function =
+            script.function().map(|name| (name.to_owned(), args.iter().map(|arg| arg.to_vec()).collect()));
+        self.0 = Some(Running {
+            function,
+            since: clock::instant(),
+            client,
+            has_written: script.has_written(),
+            is_killed: false,
+        });
+    }
+
+    /// Notes that the script has paused again.
+    pub(crate) fn update(&mut self, script: &Script) {
+        if let Some(running) = &mut self.0 {
+            running.has_written = script.has_written();
+        }
+    }
+
+    /// Forgets the script of a client. Returns the time since its first pause, if it has one.
+    pub(crate) fn end(&mut self, client: u64) -> Option<Duration> {
+        self.0.take_if(|running| running.client == client).map(|running| running.since.elapsed())
+    }
+
+    /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
+    pub(crate) fn busy(&self, timeout: u64) -> Option<&'static str> {
+        self.0
+            .as_ref()
+            .filter(|running| running.since.elapsed() >= Duration::from_millis(timeout))
+            .map(Running::busy)
+    }
+
+    pub(crate) fn is_killed(&self) -> bool {
+        self.0.as_ref().is_some_and(|running| running.is_killed)
+    }
+
+    /// Shows the paused function, with its call and its time in milliseconds. Returns false if there is none.
+    pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
+        let Some(script) = &self.0 else { return false };
+        let Some((name, args)) = &script.function else { return false };
+        out.map(3);
+        out.bulk(b"name");
+        out.bulk(name.as_bytes());
+        out.bulk(b"command");
+        out.array(args.len());
+        for arg in args {
+            out.bulk(arg);
+        }
+        out.bulk(b"duration_ms");
+        out.integer(i64::try_from(script.since.elapsed().as_millis()).unwrap_or(i64::MAX));
+        true
+    }
+
+    /// Ends the paused script or function at its next step. Fails with the error reply.
+    pub(crate) fn kill(&mut self, is_function: bool) -> Result<(), &'static str> {
+        match &mut self.0 {
+            None => Err("NOTBUSY No scripts in execution right now."),
+            Some(script) if script.function.is_some() != is_function => Err(script.busy()),
+            Some(script) if script.has_written => Err(
+                "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
+            ),
+            Some(script) => {
+                script.is_killed = true;
+                Ok(())
+            }
+        }
+    }
+}
