@@ -88,7 +88,7 @@ mod varint;
 pub use blocking::{Wanted, with_places};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, Channels, Command, CommandSpec, CommandTable, Event, Group, Section, Shards,
+    Blocking, COMMANDS, Channels, Command, CommandGroup, CommandSpec, CommandTable, Event, Section, Shards,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};

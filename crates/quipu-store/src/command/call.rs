@@ -26,38 +26,37 @@ impl CommandSpec {
         &self,
         store: &mut Store,
         database: Database,
-        arguments: Arguments<'_>,
+        args: Arguments<'_>,
         out: &mut dyn Output,
     ) {
-        if let Err(problem) = self.check(arguments) {
+        if let Err(problem) = self.check(args) {
             return out.error(&problem);
         }
         let result = if database == Database::STORED {
-            self.call_with_names(store, database, arguments, out)
+            self.call_with_names(store, database, args, out)
         } else {
-            let names: Vec<_> =
-                self.keys_in(arguments).map(|at| (at, database.name_of(arguments[at]))).collect();
-            let mut arguments = arguments.to_vec();
+            let names: Vec<_> = self.keys_in(args).map(|at| (at, database.name_of(args[at]))).collect();
+            let mut args = args.to_vec();
             for (at, name) in &names {
-                arguments[*at] = name;
+                args[*at] = name;
             }
-            self.call_with_names(store, database, &arguments, out)
+            self.call_with_names(store, database, &args, out)
         };
         if let Err(failure) = result {
-            self.write_failure(&failure, arguments, out);
+            self.write_failure(&failure, args, out);
         }
     }
 
     /// Counts the keys of a client's command as found or missed, if it only reads. Call this before the command.
     #[inline]
-    pub fn count_lookups(&self, store: &mut Store, database: Database, arguments: &[&[u8]]) {
+    pub fn count_lookups(&self, store: &mut Store, database: Database, args: &[&[u8]]) {
         if self.writes || self.key_range == KeyRange::NONE {
             return;
         }
         let mut count = |at: usize| {
-            store.note_lookup(arguments.get(at).is_some_and(|key| store.has(&database.name_of(key))));
+            store.note_lookup(args.get(at).is_some_and(|key| store.has(&database.name_of(key))));
         };
-        if self.key_range == KeyRange::FIRST { count(0) } else { self.keys_in(arguments).for_each(count) }
+        if self.key_range == KeyRange::FIRST { count(0) } else { self.keys_in(args).for_each(count) }
     }
 
     /// Calls the handler. The keys among the arguments have their stored names.
@@ -66,10 +65,10 @@ impl CommandSpec {
         &self,
         store: &mut Store,
         database: Database,
-        arguments: Arguments<'_>,
+        args: Arguments<'_>,
         out: &mut dyn Output,
     ) -> Result {
-        let rest = &arguments[self.subcommand_args()..];
+        let rest = &args[self.subcommand_args()..];
         let result = match self.handler() {
             Handler::OnKeys(handle) => handle(store, rest, out),
             Handler::InDatabase(handle) => handle(store, database, rest, out),
@@ -79,21 +78,21 @@ impl CommandSpec {
             && !self.has(flag::NO_TOUCH)
             && (!store.keys.is_no_touch() || self.has(flag::TOUCH))
         {
-            self.note_uses(&mut store.keys, arguments);
+            self.note_uses(&mut store.keys, args);
         }
         result
     }
 
     /// Notes that the command has used its keys.
     #[cold]
-    fn note_uses(&self, keys: &mut Keyspace, arguments: Arguments<'_>) {
+    fn note_uses(&self, keys: &mut Keyspace, args: Arguments<'_>) {
         // Other sites receive the change that a command has made.
         let note = if self.writes { Keyspace::note_use } else { Keyspace::note_read };
         if self.key_range == KeyRange::FIRST {
-            return note(keys, arguments[0]);
+            return note(keys, args[0]);
         }
-        for at in self.keys_in(arguments) {
-            note(keys, arguments[at]);
+        for at in self.keys_in(args) {
+            note(keys, args[at]);
         }
     }
 }

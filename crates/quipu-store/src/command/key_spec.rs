@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::number::parse_integer;
 
-/// What a command does with a key, as bits with the [names](NAMES) of Redis.
+/// The use that a command makes of a key, as bits with the [names](NAMES) of Redis.
 pub type Access = u16;
 
 /// The names that `COMMAND` reports, from the lowest bit.
@@ -59,7 +59,7 @@ pub const UNLINKS: Access = REMOVE | DELETE;
 pub struct KeySpec {
     /// The positions of the keys.
     pub search: KeySearch,
-    /// What the command does with them.
+    /// The use that the command makes of them.
     pub access: Access,
 }
 

@@ -1,7 +1,7 @@
 //! A table of commands with a hash index, built by the compiler.
 
 use super::flag::{CONTAINER, SUBCOMMAND};
-use super::spec::{CommandSpec, Group};
+use super::spec::{CommandGroup, CommandSpec};
 use crate::protocol::Output;
 
 /// The number of slots of an index. With at most a quarter in use, most lookups compare one name.
@@ -11,7 +11,7 @@ const SLOTS: usize = 1024;
 const MAX_NAME: usize = 32;
 
 /// The commands of one group, each with its handler.
-pub type Section<'a, H> = (Group, &'a [(CommandSpec, H)]);
+pub type Section<'a, H> = (CommandGroup, &'a [(CommandSpec, H)]);
 
 /// `N` commands with handlers of the type `H`. The store and the server have a table each, because their handlers differ.
 pub struct CommandTable<H, const N: usize> {

@@ -13,13 +13,12 @@ pub mod flag;
 pub mod key_spec;
 mod lookup;
 mod options;
-
 mod spec;
 mod table;
 mod waiting;
 
 pub use lookup::{CommandTable, Section, count_commands, write_help};
-pub use spec::{Blocking, Channels, CommandSpec, Event, Group, Shards};
+pub use spec::{Blocking, Channels, CommandGroup, CommandSpec, Event, Shards};
 pub use table::COMMANDS;
 
 /// The former name of [`CommandSpec`].

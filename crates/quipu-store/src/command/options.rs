@@ -1,15 +1,15 @@
 //! The properties of a call that depend on its options. The table of commands refers to these functions.
 
-use crate::database::Database;
-use crate::store::scripts::ScriptSource;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::key_spec::{Access, READS, REPLACES};
 use super::spec::Event;
+use crate::database::Database;
 use crate::generic::sort;
 use crate::protocol::{Arguments, is};
 use crate::store::Store;
+use crate::store::scripts::ScriptSource;
 use crate::types::stream::commands::reading::Reading;
 use crate::types::zset::commands::geo;
 

@@ -30,14 +30,14 @@ pub struct CommandSpec {
     /// True if the command is refused when memory is full.
     pub grows: bool,
     /// The part of the manual.
-    pub group: Group,
+    pub group: CommandGroup,
     /// The ACL categories.
     pub categories: Categories,
     /// The keys at fixed positions, as one range.
     pub key_range: KeyRange,
     /// The Pub/Sub channels among the arguments.
     pub channels: Option<Channels>,
-    /// What a call can wait for.
+    /// The data for which a call can wait.
     pub blocking: Option<Blocking>,
     /// The kind of the first argument, if the command runs a script.
     pub script: Option<ScriptSource>,
@@ -67,13 +67,13 @@ pub type Event = (char, &'static str);
 
 /// A group of commands in the manual and in `COMMAND DOCS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Group {
+pub struct CommandGroup {
     /// The name, which is Redis's.
     pub name: &'static str,
     categories: Categories,
 }
 
-impl Group {
+impl CommandGroup {
     /// The commands that only Quipu has.
     pub const QUIPU: Self = Self::new("quipu", &[]);
 
@@ -94,7 +94,7 @@ pub enum Channels {
     Patterns,
 }
 
-/// What a blocked client waits for.
+/// The data for which a blocked client waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocking {
     /// An element of a list.
@@ -141,7 +141,7 @@ impl CommandSpec {
             flags,
             writes: flags & (flag::WRITE | flag::MAY_REPLICATE) != 0,
             grows: flags & flag::DENY_OOM != 0,
-            group: Group::QUIPU,
+            group: CommandGroup::QUIPU,
             categories: 0,
             key_range: KeyRange::NONE,
             channels: None,
@@ -282,7 +282,7 @@ impl CommandSpec {
     }
 
     /// Completes an entry with what follows from its place in a table.
-    pub(super) const fn placed(mut self, id: usize, group: Group) -> Self {
+    pub(super) const fn placed(mut self, id: usize, group: CommandGroup) -> Self {
         if !self.has(flag::OWN_CATEGORIES) {
             self.categories |= category::implied_by(self.flags);
             self.categories |= if self.has(flag::CONTAINER) { 0 } else { group.categories };
@@ -327,22 +327,20 @@ impl CommandSpec {
         if self.arity < 0 { length >= least } else { length == least }
     }
 
-    /// Checks the length of a call. Fails with the error reply, also if a container was found instead of a subcommand.
+    /// Checks that a call names a known subcommand, if it needs one, and has enough arguments and no more. Fails with the error reply.
     #[inline]
     pub fn check(&self, args: &[&[u8]]) -> Result<(), String> {
-        match args.first() {
-            Some(name) if self.has(flag::CONTAINER) => {
-                Err(Failure::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string())
-            }
-            _ if self.takes(args.len() + 1) => Ok(()),
-            _ => Err(self.misuse()),
-        }
+        let is_unknown = self.has(flag::CONTAINER) && !args.is_empty();
+        if !is_unknown && self.takes(args.len() + 1) { Ok(()) } else { Err(self.misuse(args)) }
     }
 
     /// Returns the error for wrong arguments. For Quipu's commands it shows the usage, which Redis's manual does not have.
     #[cold]
-    pub fn misuse(&self) -> String {
-        if self.group != Group::QUIPU || self.usage.is_empty() {
+    pub fn misuse(&self, args: &[&[u8]]) -> String {
+        if let Some(name) = args.first().filter(|_| self.has(flag::CONTAINER)) {
+            return Failure::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string();
+        }
+        if self.group != CommandGroup::QUIPU || self.usage.is_empty() {
             return Failure::wrong_number(self.name).to_string();
         }
         let forms = match self.usage.rsplit_once(" | ") {
@@ -363,7 +361,7 @@ impl CommandSpec {
             (_, [only]) if is(only, "help") && self.usage.contains(" | ") => {
                 self.write_forms(self.usage.split(" | "), out);
             }
-            _ => out.error(&self.misuse()),
+            _ => out.error(&self.misuse(args)),
         }
     }
 
@@ -416,8 +414,12 @@ impl CommandSpec {
     /// Returns true if a key of a call belongs to the server, or would be one of another database.
     #[inline]
     pub fn has_reserved_key(&self, call: &[&[u8]]) -> bool {
-        call.iter().any(|arg| arg.first() == Some(&0))
-            && self.keys_of(call).iter().any(|key| key.starts_with(RESERVED))
+        call.iter().any(|arg| arg.first() == Some(&0)) && self.names_reserved_key(call)
+    }
+
+    #[cold]
+    fn names_reserved_key(&self, call: &[&[u8]]) -> bool {
+        self.keys_of(call).iter().any(|key| key.starts_with(RESERVED))
     }
 
     /// Returns true if the result goes to the last key, which follows the sources.

@@ -1,4 +1,6 @@
 //! The commands of the store. A new command is one entry here, and one function.
+//!
+//! An entry begins with the name, the arity and the flags. The methods of [`Spec`] add keys, routing, events and documentation.
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
@@ -14,7 +16,7 @@ use super::lookup::{CommandTable, Section, count_commands, write_help};
 use super::options::{self, is_claim};
 use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
 use super::spec::Shards::{All, ByCursor, Concat, Random, Sum};
-use super::spec::{CommandSpec as Spec, Group};
+use super::spec::{CommandGroup as Group, CommandSpec as Spec};
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
 use crate::protocol::{Failure, Output, Result};
 use crate::store::scripts::ScriptSource::{Function, Hash, Text};
@@ -36,8 +38,6 @@ use crate::types::zset::commands::ranges::{By, count_range, range, remove_range}
 use crate::types::zset::commands::unions::Operation::{Difference, Intersection, Union};
 use crate::types::zset::commands::unions::{answer, keep};
 use crate::types::zset::commands::{geo, ranges, unions};
-
-type Entry = (Spec, Handler);
 
 static TABLE: CommandTable<Handler, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, 0);
 
@@ -68,7 +68,9 @@ fn help(container: &str, out: &mut dyn Output) -> Result {
     Ok(())
 }
 
+/// A write that can need more memory.
 const GROW: Flags = WRITE | DENY_OOM;
+/// Redis calls the command fast, and its time does not depend on the number of arguments.
 const QUICK: Flags = FAST | CONSTANT;
 const SCRIPT: Flags = NO_SCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS;
 
@@ -89,7 +91,7 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 ];
 
 #[rustfmt::skip]
-const STRINGS: &[Entry] = &[
+const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, READ | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
     (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_claim).hands_out_if(options::has_get).event('$', "set")
         .doc("key value [NX|XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
@@ -118,7 +120,7 @@ const STRINGS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const BITMAPS: &[Entry] = &[
+const BITMAPS: &[(Spec, Handler)] = &[
     (Spec::new("setbit", 4, GROW).key(1, MODIFIES).event('$', "setbit").doc("key offset bit", "Writes one bit"), OnKeys(bits::setbit)),
     (Spec::new("getbit", 3, READ | QUICK).key(1, READS).doc("key offset", "Reads one bit"), OnKeys(bits::getbit)),
     (Spec::new("bitcount", -2, READ).key(1, READS).doc("key [start end [BYTE|BIT]]", "Counts the 1 bits"), OnKeys(bits::bitcount)),
@@ -130,7 +132,7 @@ const BITMAPS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const SETS: &[Entry] = &[
+const SETS: &[(Spec, Handler)] = &[
     (Spec::new("sadd", -3, GROW | FAST).key(1, INSERTS).event('s', "sadd").doc("key member...", "Adds members"), OnKeys(set::sadd)),
     (Spec::new("srem", -3, WRITE | FAST).key(1, DELETES).event('s', "srem").doc("key member...", "Removes members"), OnKeys(set::srem)),
     (Spec::new("sismember", 3, READ | QUICK).key(1, INSPECTS).doc("key member", "Tests for a member"), OnKeys(set::sismember)),
@@ -154,7 +156,7 @@ const SETS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const HASHES: &[Entry] = &[
+const HASHES: &[(Spec, Handler)] = &[
     (Spec::new("hset", -4, GROW | FAST).key(1, UPDATES).event('h', "hset").doc("key (field value)...", "Writes fields"), OnKeys(hash::hset)),
     (Spec::new("hmset", -4, GROW | FAST).key(1, UPDATES).event('h', "hset").doc("key (field value)...", "Old form of HSET"), OnKeys(hash::hmset)),
     (Spec::new("hsetnx", 4, GROW | QUICK).key(1, INSERTS).home().event('h', "hset").doc("key field value", "Writes a field if it is new"), OnKeys(hash::hsetnx)),
@@ -174,7 +176,7 @@ const HASHES: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const LISTS: &[Entry] = &[
+const LISTS: &[(Spec, Handler)] = &[
     (Spec::new("lpush", -3, GROW | QUICK).key(1, INSERTS).event('l', "lpush")
         .doc("key element...", "Adds at the head"), OnKeys(|store, args, out| list::push(store, args, true, false, out))),
     (Spec::new("rpush", -3, GROW | QUICK).key(1, INSERTS).event('l', "rpush")
@@ -214,7 +216,7 @@ const LISTS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const SORTED_SETS: &[Entry] = &[
+const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES).event('z', "zadd").or_event(options::zadd_event)
         .doc("key [NX|XX] [GT|LT] [CH] [INCR] (score member)...", "Writes scores"), OnKeys(zset::zadd)),
     (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).event('z', "zincr").doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
@@ -274,7 +276,7 @@ const SORTED_SETS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const STREAMS: &[Entry] = &[
+const STREAMS: &[(Spec, Handler)] = &[
     (Spec::new("xadd", -5, GROW | QUICK).key(1, UPDATES).event('t', "xadd")
         .doc("key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id (field value)...", "Adds an entry"), OnKeys(stream::xadd)),
     (Spec::new("xlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the entries"), OnKeys(stream::xlen)),
@@ -316,7 +318,7 @@ const STREAMS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const GEO: &[Entry] = &[
+const GEO: &[(Spec, Handler)] = &[
     (Spec::new("geoadd", -5, GROW).key(1, UPDATES).event('z', "zadd").doc("key [NX|XX] [CH] (longitude latitude member)...", "Adds locations"), OnKeys(geo::geoadd)),
     (Spec::new("geopos", -2, READ).key(1, READS).doc("key [member]...", "Reads coordinates"), OnKeys(geo::geopos)),
     (Spec::new("geodist", -4, READ).key(1, READS).doc("key member other [M|KM|FT|MI]", "Measures a distance"), OnKeys(geo::geodist)),
@@ -344,7 +346,7 @@ const GEO: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const HYPERLOGLOG: &[Entry] = &[
+const HYPERLOGLOG: &[(Spec, Handler)] = &[
     (Spec::new("pfadd", -2, GROW | FAST).key(1, INSERTS).event('$', "pfadd").doc("key [element]...", "Adds elements"), OnKeys(hll::pfadd)),
     (Spec::new("pfcount", -2, READ).keys(1, -1, 1, REWRITES).doc("key...", "Estimates the distinct elements"), OnKeys(hll::pfcount)),
     (Spec::new("pfmerge", -2, GROW).key(1, REWRITES | INSERTS).keys(2, -1, 1, READS).event('$', "pfadd")
@@ -352,7 +354,7 @@ const HYPERLOGLOG: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const SCRIPTS: &[Entry] = &[
+const SCRIPTS: &[(Spec, Handler)] = &[
     (Spec::new("eval", -3, SCRIPT | MAY_REPLICATE).search(Counted(2), MODIFIES).home_if(options::can_write).runs(Text)
         .doc("script numkeys [key]... [arg]...", "Runs Lua code"), Nothing),
     (Spec::new("evalsha", -3, SCRIPT | MAY_REPLICATE).search(Counted(2), MODIFIES).home_if(options::can_write).runs(Hash)
@@ -368,7 +370,7 @@ const SCRIPTS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const KEYS: &[Entry] = &[
+const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("del", -2, WRITE).keys(1, -1, 1, UNLINKS).doc("key...", "Deletes keys"), OnKeys(keys::del)),
     (Spec::new("unlink", -2, WRITE | FAST).keys(1, -1, 1, UNLINKS).doc("key...", "Same as DEL"), OnKeys(keys::del)),
     (Spec::new("dump", 2, READ).key(1, READS).doc("key", "Serializes a value"), OnKeys(dump::dump)),
@@ -413,13 +415,13 @@ const KEYS: &[Entry] = &[
 ];
 
 #[rustfmt::skip]
-const MEMORY: &[Entry] = &[
+const MEMORY: &[(Spec, Handler)] = &[
     (Spec::container("memory").doc("", "Memory use"), Nothing),
     (Spec::new("memory|usage", -3, READ | NO_TOUCH).key(2, INSPECTS).doc("key [SAMPLES count]", "Estimates a key's bytes"), OnKeys(keys::memory_usage)),
 ];
 
 #[rustfmt::skip]
-const QUIPU: &[Entry] = &[
+const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home().event('$', "set")
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(sources::from)),

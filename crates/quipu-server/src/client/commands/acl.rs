@@ -170,7 +170,7 @@ pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[
         return session.out.error(&format!("ERR Command '{}' not found", String::from_utf8_lossy(args[0])));
     };
     if !command.takes(args.len()) {
-        return session.out.error(&command.misuse());
+        return session.out.error(&command.misuse(&args[1..]));
     }
     let arg = |at: usize| String::from_utf8_lossy(args[at]);
     let problem = match server.acl.users().denial(&name, command, args) {

@@ -132,37 +132,44 @@ fn describe_keys(keys: KeySpec, out: &mut dyn Output) {
     out.map(3);
     out.bulk(b"flags");
     write_bits(keys.access.into(), "", &key_spec::NAMES, out);
-    let mut step = |step: &str, kind: &str, keyword: Option<&str>, numbers: &[(&str, i64)]| {
-        out.bulk(step.as_bytes());
-        out.map(2);
-        ["type", kind, "spec"].iter().for_each(|text| out.bulk(text.as_bytes()));
-        out.map(usize::from(keyword.is_some()) + numbers.len());
-        keyword.iter().flat_map(|keyword| ["keyword", keyword]).for_each(|text| out.bulk(text.as_bytes()));
-        for (name, number) in numbers {
-            out.bulk(name.as_bytes());
-            out.integer(*number);
-        }
-    };
-    let mut begin = |kind, keyword, numbers: &[_]| step("begin_search", kind, keyword, numbers);
+    out.bulk(b"begin_search");
     match keys.search {
         KeySearch::Range(KeyRange { first: at, .. }) | KeySearch::Counted(at) => {
-            begin("index", None, &[("index", at.into())])
+            write_step("index", None, &[("index", at.into())], out);
         }
-        KeySearch::Streams(from) => begin("keyword", Some("STREAMS"), &[("startfrom", from.into())]),
-        KeySearch::Keyword(word, from) => begin("keyword", Some(word), &[("startfrom", from.into())]),
-        KeySearch::Unknown => begin("unknown", None, &[]),
+        KeySearch::Streams(at) => write_step("keyword", Some("STREAMS"), &[("startfrom", at.into())], out),
+        KeySearch::Keyword(word, at) => write_step("keyword", Some(word), &[("startfrom", at.into())], out),
+        KeySearch::Unknown => write_step("unknown", None, &[], out),
     }
-    let mut find = |kind, numbers: &[_]| step("find_keys", kind, None, numbers);
-    let range = |last, step, limit| [("lastkey", last), ("keystep", step), ("limit", limit)];
-    match keys.search {
+    let range = |last, step, limit| ("range", vec![("lastkey", last), ("keystep", step), ("limit", limit)]);
+    let (kind, numbers) = match keys.search {
+        KeySearch::Range(KeyRange { last: last @ ..0, step, .. }) => range(last.into(), step.into(), 0),
         KeySearch::Range(KeyRange { first, last, step }) => {
-            let last = i64::from(last) - if last < 0 { 0 } else { i64::from(first) };
-            find("range", &range(last, step.into(), 0));
+            range(i64::from(last) - i64::from(first), step.into(), 0)
         }
-        KeySearch::Counted(_) => find("keynum", &[("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
-        KeySearch::Streams(_) => find("range", &range(-1, 1, 2)),
-        KeySearch::Keyword(..) => find("range", &range(0, 1, 0)),
-        KeySearch::Unknown => find("unknown", &[]),
+        KeySearch::Counted(_) => ("keynum", vec![("keynumidx", 0), ("firstkey", 1), ("keystep", 1)]),
+        KeySearch::Streams(_) => range(-1, 1, 2),
+        KeySearch::Keyword(..) => range(0, 1, 0),
+        KeySearch::Unknown => ("unknown", Vec::new()),
+    };
+    out.bulk(b"find_keys");
+    write_step(kind, None, &numbers, out);
+}
+
+fn write_step(kind: &str, keyword: Option<&str>, numbers: &[(&str, i64)], out: &mut dyn Output) {
+    out.map(2);
+    write_texts(&["type", kind, "spec"], out);
+    out.map(usize::from(keyword.is_some()) + numbers.len());
+    keyword.inspect(|keyword| write_texts(&["keyword", keyword], out));
+    for (name, number) in numbers {
+        out.bulk(name.as_bytes());
+        out.integer(*number);
+    }
+}
+
+fn write_texts(texts: &[&str], out: &mut dyn Output) {
+    for text in texts {
+        out.bulk(text.as_bytes());
     }
 }
 

@@ -10,7 +10,8 @@ use quipu_store::flag::{
 };
 use quipu_store::key_spec::INSPECTS;
 use quipu_store::{
-    COMMANDS, Channels, CommandSpec as Spec, CommandTable, Group, Section, count_commands, write_help,
+    COMMANDS, Channels, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
+    write_help,
 };
 
 use super::{
@@ -23,8 +24,6 @@ use crate::server::Server;
 
 /// The implementation of a command. The arguments begin after the name of the command or subcommand.
 type Run = fn(&mut Server, &mut Session, &[&[u8]]);
-
-type TableEntry = (Spec, Run);
 
 static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, COMMANDS.len());
 
@@ -60,6 +59,7 @@ fn help(container: &str, session: &mut Session) {
     find(&[container.as_bytes()]).inspect(|container| write_help(container, specs(), &mut session.out));
 }
 
+// Flags that many commands share.
 const ANY_STATE: Flags = LOADING | STALE;
 const CONTROL: Flags = ANY_STATE | NO_SCRIPT;
 const CLIENT: Flags = CONTROL | KEEPS_CACHING;
@@ -77,7 +77,7 @@ const SECTIONS: &[Section<'_, Run>] = &[
 ];
 
 #[rustfmt::skip]
-const SCRIPTS: &[TableEntry] = &[
+const SCRIPTS: &[(Spec, Run)] = &[
     (Spec::container("script").doc("", "The script cache"), no_handler),
     (Spec::new("script|debug", 3, NO_SCRIPT).doc("YES|SYNC|NO", "Accepts only NO"), script::debug),
     (Spec::new("script|exists", -3, NO_SCRIPT).doc("sha1...", "Tests for loaded scripts"), script::exists),
@@ -99,7 +99,7 @@ const SCRIPTS: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const TRANSACTIONS: &[TableEntry] = &[
+const TRANSACTIONS: &[(Spec, Run)] = &[
     (Spec::new("multi", 1, SESSION | NO_QUEUE).doc("", "Begins to queue commands"), transaction::multi),
     (Spec::new("exec", 1, CONTROL | SKIP_SLOWLOG | NO_QUEUE | UNMONITORED | RUNS_QUEUE | NEEDS_CLOCK).shards(Previous)
         .doc("", "Runs the queued commands"), transaction::exec),
@@ -109,7 +109,7 @@ const TRANSACTIONS: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const PUB_SUB: &[TableEntry] = &[
+const PUB_SUB: &[(Spec, Run)] = &[
     (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::All).doc("channel...", "Joins channels"), pubsub::subscribe),
     (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), pubsub::unsubscribe),
     (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::Patterns)
@@ -125,7 +125,7 @@ const PUB_SUB: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const CONNECTIONS: &[TableEntry] = &[
+const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("ping", -1, FAST | ALLOW_SUBSCRIBED | NEEDS_DATA | BESIDE_SCRIPTS).doc("[message]", "Tests the connection"), connection::ping),
     (Spec::new("echo", 2, ANY_STATE | FAST | BESIDE_SCRIPTS).doc("message", "Repeats a message"), connection::echo),
     (Spec::new("hello", -1, SESSION | NO_AUTH).secrets_after(2, "auth").doc("[protocol [AUTH user password] [SETNAME name]]", "Chooses the protocol"), connection::hello),
@@ -160,7 +160,7 @@ const CONNECTIONS: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const SERVER: &[TableEntry] = &[
+const SERVER: &[(Spec, Run)] = &[
     (Spec::container("acl").doc("", "Users and permissions"), no_handler),
     (Spec::new("acl|cat", -2, CONTROL).doc("[category]", "Lists categories or their commands"), acl::cat),
     (Spec::new("acl|deluser", -3, OPERATOR | CONTROL).shards(All).doc("user...", "Removes users"), acl::deluser),
@@ -228,7 +228,7 @@ const SERVER: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const CLUSTER: &[TableEntry] = &[
+const CLUSTER: &[(Spec, Run)] = &[
     (Spec::container("cluster").doc("", "Sharding"), no_handler),
     (Spec::new("cluster|info", 2, STALE).doc("", "Shows the cluster's state"), cluster::info),
     (Spec::new("cluster|keyslot", 3, STALE).doc("name", "Hashes a key to its slot"), cluster::keyslot),
@@ -260,7 +260,7 @@ const CLUSTER: &[TableEntry] = &[
 ];
 
 #[rustfmt::skip]
-const QUIPU: &[TableEntry] = &[
+const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.token", 1, ANY_STATE).shards(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), sites::token),
     (Spec::new("quipu.read-after", 3, ANY_STATE).shards(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), sites::read_after),
     (Spec::new("quipu.members", 1, ANY_STATE).shards(Concat).doc("", "Lists the sites"), sites::members),

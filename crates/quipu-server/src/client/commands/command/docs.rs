@@ -2,6 +2,8 @@
 
 use quipu_store::{CommandSpec, Output, flag};
 
+use super::write_texts;
+
 /// The names by which a usage refers to keys.
 const KEYS: [&str; 3] = ["key", "source", "destination"];
 
@@ -49,12 +51,6 @@ fn write_arguments(arguments: &[Argument], spec: &CommandSpec, keys: &mut usize,
         } else if !parts.is_empty() {
             write_arguments(parts, spec, keys, out);
         }
-    }
-}
-
-fn write_texts(texts: &[&str], out: &mut dyn Output) {
-    for text in texts {
-        out.bulk(text.as_bytes());
     }
 }
 
