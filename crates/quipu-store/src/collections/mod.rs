@@ -1,5 +1,6 @@
 //! Compact containers. They know nothing of Redis's data types.
 //!
+//! - `container.rs`: the interface for expiry, snapshots and merges, which the content of every data type has.
 //! - `table.rs`: a hash table whose entries never move. It consists of `index.rs`, `slab.rs`, `name.rs` and `cells.rs`.
 //! - `block.rs`: a small hash, set or sorted set in one allocation.
 //! - `sequence.rs`: the elements of a list or a stream. `chunk.rs`: their encoding.
@@ -11,6 +12,7 @@
 pub(crate) mod block;
 mod cells;
 pub(crate) mod chunk;
+mod container;
 mod either;
 mod index;
 pub(crate) mod lazy_free;
@@ -22,6 +24,7 @@ mod table;
 
 pub(crate) use block::Block;
 pub(crate) use cells::Cells;
+pub(crate) use container::Container;
 pub(crate) use either::Either;
 pub use lazy_free::LazyFree;
 pub(crate) use sequence::Sequence;

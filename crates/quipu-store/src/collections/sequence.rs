@@ -13,8 +13,10 @@ use serde_bytes::Bytes;
 
 use super::block::{BYTES, COPIED, ENTRIES};
 use super::chunk::{Element, Elements, Spot, Write, Writer, replace};
+use super::container::Container;
+use super::lazy_free::LARGE;
 use super::slab::Slab;
-use crate::causal::{Dot, Sides};
+use crate::causal::{Dot, Incarnations, Sides};
 
 #[derive(Clone)]
 pub(crate) enum Sequence<S: Spot> {
@@ -36,13 +38,6 @@ impl<S: Spot> Sequence<S> {
         match self {
             Self::Few(chunk) => Elements::<S>::new(chunk).count(),
             Self::Many(many) => many.len,
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        match self {
-            Self::Few(chunk) => chunk.is_empty(),
-            Self::Many(many) => many.len == 0,
         }
     }
 
@@ -185,11 +180,6 @@ impl<S: Spot> Sequence<S> {
         }
         (chunk, place, false)
     }
-
-    /// Returns true if there is a value whose change passes a test.
-    pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.elements(0).any(|element| element.writes().any(|write| test(write.dot)))
-    }
 }
 
 /// Changes.
@@ -305,74 +295,7 @@ impl<S: Spot> Sequence<S> {
         }
     }
 
-    /// Takes the values out that are old.
-    pub(crate) fn take_out(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
-        let mut older = Self::default();
-        self.retain(None, &mut |position, write| {
-            let is_old = is_old(write.dot);
-            if is_old {
-                older.put(position, write, |_| false);
-            }
-            !is_old
-        });
-        older
-    }
-
-    /// Adds the elements of another sequence.
-    pub(crate) fn add_all(&mut self, other: &Self) {
-        let (mut elements, mut batch) = (other.elements(0), Vec::new());
-        loop {
-            batch.clear();
-            batch.extend(elements.by_ref().take(ENTRIES));
-            if batch.is_empty() {
-                return;
-            }
-            self.add(&batch);
-        }
-    }
-
-    /// Takes the form that needs the least memory.
-    pub(crate) fn gather(&mut self) {
-        if let Self::Many(many) = self
-            && let [(cell, count)] = *many.order.make_contiguous()
-            && let Some(chunk) = many.chunks.get_mut(cell)
-            && count <= ENTRIES
-            && chunk.len() <= BYTES
-        {
-            *self = Self::Few(std::mem::take(chunk).into());
-        }
-    }
-}
-
-/// Copies.
-impl<S: Spot> Sequence<S> {
-    /// One more than the highest cell in use.
-    pub(crate) fn end(&self) -> usize {
-        match self {
-            Self::Few(chunk) => usize::from(!chunk.is_empty()),
-            Self::Many(many) => many.chunks.end(),
-        }
-    }
-
-    /// Returns the approximate size of a cell in a snapshot, in bytes.
-    pub(crate) fn size_at(&self, cell: u32) -> usize {
-        self.cell(cell).map_or(0, |chunk| COPIED + chunk.len())
-    }
-
-    /// Returns the chunks in a range of cells.
-    pub(crate) fn copied(&self, cells: Range<u32>) -> Vec<&Bytes> {
-        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
-        (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
-    }
-
-    /// Adds chunks of a snapshot. `name` converts their dots into those of this store.
-    pub(crate) fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
-        for chunk in snapshot {
-            self.add(&Self::renamed(chunk, name));
-        }
-    }
-
-    /// Returns the elements of one such chunk.
+    /// Returns the elements of a chunk in a snapshot. `name` converts their dots into those of this store.
     pub(crate) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
         Elements::new(chunk).filter_map(|element| element.renamed(name)).collect()
     }
@@ -392,8 +315,93 @@ impl<S: Spot> Sequence<S> {
                 || other.at(position).is_some_and(|same| same.writes().any(|same| same.dot == write.dot))
         });
         new.keep(&|dot| !sides.ours.has(dot));
-        all.add_all(&new);
+        all.join(new);
         all
+    }
+}
+
+impl<S: Spot> Container for Sequence<S> {
+    /// Chunks.
+    type Image<'a> = Vec<&'a Bytes>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES
+    }
+
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
+        *self = self.merged(other, sides);
+    }
+
+    fn is_empty(&self) -> bool {
+        match self {
+            Self::Few(chunk) => chunk.is_empty(),
+            Self::Many(many) => many.len == 0,
+        }
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.elements(0).any(|element| element.writes().any(|write| test(write.dot)))
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
+        let mut older = Self::default();
+        self.retain(None, &mut |position, write| {
+            let is_old = is_old(write.dot);
+            if is_old {
+                older.put(position, write, |_| false);
+            }
+            !is_old
+        });
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        let (mut elements, mut batch) = (other.elements(0), Vec::new());
+        loop {
+            batch.clear();
+            batch.extend(elements.by_ref().take(ENTRIES));
+            if batch.is_empty() {
+                return;
+            }
+            self.add(&batch);
+        }
+    }
+
+    fn gather(&mut self) {
+        if let Self::Many(many) = self
+            && let [(cell, count)] = *many.order.make_contiguous()
+            && let Some(chunk) = many.chunks.get_mut(cell)
+            && count <= ENTRIES
+            && chunk.len() <= BYTES
+        {
+            *self = Self::Few(std::mem::take(chunk).into());
+        }
+    }
+
+    fn end(&self) -> usize {
+        match self {
+            Self::Few(chunk) => usize::from(!chunk.is_empty()),
+            Self::Many(many) => many.chunks.end(),
+        }
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        self.cell(cell).map_or(0, |chunk| COPIED + chunk.len())
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Vec<&Bytes> {
+        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
+        (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
+    }
+
+    fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
+        for chunk in snapshot {
+            self.add(&Self::renamed(chunk, name));
+        }
     }
 }
 

@@ -26,10 +26,10 @@ use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::collections::lazy_free::Garbage;
-use crate::collections::{Cells, LazyFree, Table};
+use crate::collections::{Cells, Container, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
 use crate::number::Number;
-use crate::types::{AnyChange, Change, Fields, Kind, List, Members, Part, SortedSet};
+use crate::types::{AnyChange, ApplyContext, Change, Fields, Kind, List, Members, Part, SortedSet};
 pub(crate) use content::Content;
 use content::{Contents, Short};
 pub(crate) use expiries::{Expiry, NEVER};
@@ -318,20 +318,21 @@ impl Keyspace {
         incarnations: &Incarnations,
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
+        let cx = ApplyContext { author, incarnations, mark: 0, seed: self.seed };
         let (was_shown, part): (_, &dyn Part) = if let Some(field) = change.field() {
             let fields = self.contents.part_mut::<Fields>(short)?;
             let was_shown = fields.is_shown();
-            fields.apply_to(field, change, author, (incarnations, self.seed));
+            fields.apply_to(field, change, &cx);
             (was_shown, fields)
         } else if let Change::Part { change: AnyChange::List(change), .. } = change {
             let list = self.contents.part_mut::<List>(short)?;
             let was_shown = list.is_shown();
-            list.apply(change, author, (incarnations, 0));
+            list.apply(change, &cx);
             (was_shown, list)
         } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
             let scores = self.contents.part_mut::<SortedSet>(short)?;
             let was_shown = scores.is_shown();
-            scores.apply_growing(change, author, (incarnations, 0), self.seed);
+            scores.apply(change, &cx);
             (was_shown, scores)
         } else {
             let set = self.contents.part_mut::<Members>(short)?;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
+use crate::collections::Container;
 use crate::collections::block::COPIED;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
@@ -19,7 +20,8 @@ use crate::types::counter::tally::Packed;
 use crate::types::string::value::clock;
 use crate::types::string::{Bits, Scalar, Tallies};
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, Change, Fields, Kind, Members, Part, Parts, Shares, Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Change, Fields, Kind, Members, Part, Parts, Shares,
+    Target, Typed,
 };
 
 /// All parts of a key.
@@ -47,11 +49,11 @@ pub(crate) struct Env<'a> {
 pub(crate) struct Image<'a> {
     pub(crate) scalar: Cow<'a, Scalar>,
     #[serde(borrow)]
-    pub(crate) fields: <Fields as Part>::Image<'a>,
+    pub(crate) fields: <Fields as Container>::Image<'a>,
     #[serde(borrow)]
-    pub(crate) members: <Members as Part>::Image<'a>,
+    pub(crate) members: <Members as Container>::Image<'a>,
     #[serde(borrow)]
-    pub(crate) sketches: <Shares as Part>::Image<'a>,
+    pub(crate) sketches: <Shares as Container>::Image<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
@@ -246,7 +248,8 @@ impl Object {
                 let until = self.hidden_until();
                 let is_old = |dot: Dot| written.at(dot) < until;
                 let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
-                self.parts.apply(older, change, author, (env.incarnations, mark), env.seed);
+                let Env { incarnations, seed } = env;
+                self.parts.apply(older, change, &ApplyContext { author, incarnations, mark, seed });
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
                 let sums = known_sums(seen, env.incarnations);
@@ -320,7 +323,7 @@ pub(crate) fn chunk_of<'a>(
     from: u32,
     room: usize,
 ) -> (Option<u32>, usize) {
-    let end = parts.clone().map(Part::end).max().unwrap_or(0);
+    let end = parts.clone().map(Container::end).max().unwrap_or(0);
     let end = u32::try_from(end).unwrap_or(u32::MAX);
     let mut until = from;
     let mut size = if from == 0 { rest } else { 0 };

@@ -4,10 +4,11 @@
 //! above it.
 //!
 //! - `string/`, `counter/`: scalars, which every key can have without further memory.
-//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`]. The list below makes everything else from that.
+//! - `hash/`, `set/`, `zset/`, `list/`, `stream/`, `hll/`: each implements [`Part`], and is one line in the list below.
 //! - `stock/`: bounded counters, stored as hashes.
 //! - `change.rs`: the changes of all types, as frames encode them.
-//! - `parts.rs`: a key has a part for each type that sites concurrently gave it. `merge.rs`: the parts of two snapshots.
+//! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
+//! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.
 //!
 //! Imports: `causal`, `collections`, `database`, `format`, `number`, `ordered`, `varint`.
 //! Commands import: `causal`, `database`, `format`, `keyspace`, `number`, `ordered`, `protocol`, `store`.
@@ -17,8 +18,8 @@ pub(crate) mod counter;
 pub(crate) mod hash;
 pub(crate) mod hll;
 pub(crate) mod list;
-mod merge;
 mod parts;
+mod scalar_map;
 pub(crate) mod set;
 pub(crate) mod stock;
 pub(crate) mod stream;
@@ -27,12 +28,11 @@ pub(crate) mod string;
 pub(crate) mod tests;
 pub(crate) mod zset;
 
-use std::ops::Range;
+use serde::{Deserialize, Deserializer, Serialize};
+use smallvec::SmallVec;
 
-use serde::{Deserialize, Serialize};
-
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
-use crate::collections::lazy_free::LARGE;
+use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
+use crate::collections::Container;
 use change::FieldSum;
 pub(crate) use change::{Change, Target};
 pub(crate) use counter::ids::Ids;
@@ -67,60 +67,54 @@ fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
     usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
 }
 
-/// The content of one type under a key.
+/// Returns true if the other store of a merge knows more changes of a dot's incarnation, and so has its newer state.
+fn is_behind(dot: Dot, sides: &Sides) -> bool {
+    sides.ours.of(dot.incarnation()) < sides.theirs.of(dot.incarnation())
+}
+
+/// Decodes a `SmallVec` by way of a `Vec`, because it would reserve as much memory as damaged bytes announce.
+fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<SmallVec<[T; 1]>, D::Error> {
+    Vec::deserialize(input).map(|items| items.into_iter().collect())
+}
+
+/// The circumstances in which a change is applied.
+pub(crate) struct ApplyContext<'a> {
+    pub(crate) author: &'a Author<'a>,
+    pub(crate) incarnations: &'a Incarnations,
+    /// The number of the author's latest mark. Its earlier increments belong to another sum, because the key had expired.
+    pub(crate) mark: u64,
+    /// The seed of new hash tables.
+    pub(crate) seed: u64,
+}
+
+/// The content of one data type under a key.
 ///
 /// Sites apply changes in causal order, and concurrent ones in any order. The content must be the same for every order.
 /// A store that was restored from a snapshot can apply a change for the second time. All later changes then follow, too.
-pub(crate) trait Part {
+pub(crate) trait Part: Container {
     /// A change of the content. Frames contain it, so existing forms never change their encoding.
     type Change<'a>: Serialize + Deserialize<'a>
     where
         Self: Sized;
 
-    /// Entries in a snapshot of the store. Their encoding never changes, either.
-    type Image<'a>: Serialize + Deserialize<'a>
+    /// Applies a change. It removes only what its author had seen.
+    fn apply(&mut self, change: &Self::Change<'_>, cx: &ApplyContext<'_>)
     where
         Self: Sized;
 
-    /// Creates an empty part. Hashes depend on `seed`.
-    fn new(seed: u64) -> Self
-    where
-        Self: Sized;
-
-    /// Applies a change. It removes only what its author had seen. `around` has all incarnations, and the number of the author's latest
-    /// mark: earlier increments belong to another sum, because the key had expired.
-    fn apply(&mut self, change: &Self::Change<'_>, author: &Author<'_>, around: (&Incarnations, u64))
-    where
-        Self: Sized;
-
-    /// Does the same for a type that takes another form when it grows. Hashes then depend on `seed`.
-    fn apply_growing(
-        &mut self,
-        change: &Self::Change<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        _seed: u64,
-    ) where
-        Self: Sized,
-    {
-        self.apply(change, author, around);
-    }
-
-    /// Does the same if there is content for which `is_old` is true, and which is kept apart in `older`. Entries that do not
-    /// change should keep their cells. This way takes time in proportion to all content.
+    /// Applies a change while the content for which `is_old` is true is kept apart in `older`. Entries that do not change should
+    /// keep their cells. The default takes time in proportion to all content.
     fn apply_beside(
         &mut self,
-        (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
+        (older, is_old): Older<'_, Self>,
         change: &Self::Change<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        seed: u64,
+        cx: &ApplyContext<'_>,
     ) where
         Self: Sized,
     {
-        self.join(std::mem::replace(older, Self::new(seed)));
-        self.apply(change, author, around);
-        *older = self.split_off(is_old, seed);
+        self.join(std::mem::replace(older, Self::new(cx.seed)));
+        self.apply(change, cx);
+        *older = self.split_off(is_old, cx.seed);
     }
 
     /// Returns true if a change can add a value.
@@ -134,69 +128,18 @@ pub(crate) trait Part {
     /// Removes everything that the author had seen. `seen` has the increments of other incarnations among it, in the order of fields.
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]);
 
-    /// Returns true if a change is part of the content for which `test` is true.
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
-
-    /// Takes the content out that is old: an expiry hides it, but not the rest. The part has both kinds. Hashes depend on
-    /// `seed`.
-    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self
-    where
-        Self: Sized;
-
-    /// Adds content that was split off. Some of it may be known already. The other entries keep their cells.
-    fn join(&mut self, other: Self)
-    where
-        Self: Sized;
-
-    /// Takes a form that can hold any content. This comes before [`Part::join`] and [`Part::restore`]. Hashes depend on `seed`.
-    fn spread(&mut self, _seed: u64) {}
-
-    /// Takes the form that needs the least memory, after [`Part::restore`]. Entries can get other cells, so this must not happen
-    /// while a snapshot is made.
-    fn gather(&mut self) {}
-
     /// Returns true if something can be left when an author who had seen everything clears the part.
     fn leaves_traces(&self) -> bool {
         false
     }
 
-    /// Returns true if removing the entries one by one would take long.
-    fn is_large(&self) -> bool {
-        self.end() >= LARGE
-    }
-
-    /// Returns true if there is neither a value nor metadata. The part is then dropped.
-    fn is_empty(&self) -> bool;
-
-    /// Returns true if there is a value for readers.
-    fn is_shown(&self) -> bool {
-        !self.is_empty()
-    }
-
-    /// Returns true if there is something that others have removed, and that only `incarnation` can drop.
+    /// Returns true if there are leftovers: content that others have removed, and that only `incarnation` can drop.
     fn has_leftovers(&self, _incarnation: Incarnation) -> bool {
         false
     }
 
-    /// Drops these leftovers.
+    /// Drops the content that others have removed, and that only `incarnation` can drop.
     fn drop_leftovers(&mut self, _incarnation: Incarnation) {}
-
-    /// One more than the highest cell in use. A snapshot is made in pieces while the content changes, so an entry keeps its
-    /// cell as long as it exists.
-    fn end(&self) -> usize;
-
-    /// Returns the approximate size of a cell in a snapshot, in bytes.
-    fn size_at(&self, cell: u32) -> usize;
-
-    /// Returns the entries in a range of cells, for a snapshot.
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_>
-    where
-        Self: Sized;
-
-    /// Adds entries of a snapshot. `name` converts their dots into those of this store.
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot)
-    where
-        Self: Sized;
 
     /// Returns the representation that Redis would choose with its default settings.
     fn encoding(&self, incarnations: &Incarnations) -> &'static str;
@@ -204,9 +147,20 @@ pub(crate) trait Part {
     /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
     fn memory(&self, incarnations: &Incarnations, samples: usize) -> usize;
 
-    /// The content without anything that depends on the site: equal for sites that know the same changes.
+    /// Returns the content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String;
+}
+
+/// The content that an expiry hides and that is kept apart, and the test for its changes.
+pub(crate) type Older<'a, T> = (&'a mut T, &'a dyn Fn(Dot) -> bool);
+
+/// Collects items in ascending order, for a [dump](Part::dump).
+#[cfg(test)]
+fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut items: Vec<_> = items.into_iter().collect();
+    items.sort_unstable();
+    items
 }
 
 /// The changes of a type whose changes all have a [kind](crate::types::change::Change) of their own.

@@ -13,7 +13,6 @@ pub(crate) trait Typed: Part + Sized + 'static {
     /// Returns the content if it has this type.
     fn of(part: &AnyPart) -> Option<&Self>;
 
-    /// Returns the content if it has this type.
     fn of_mut(part: &mut AnyPart) -> Option<&mut Self>;
 
     fn into_any(self) -> AnyPart;
@@ -144,7 +143,7 @@ macro_rules! types {
         /// Entries of one type in a snapshot of the store.
         #[derive(serde::Serialize, serde::Deserialize)]
         pub(crate) enum AnySnapshot<'a> {
-            $($(#[$only])* $kind(#[serde(borrow)] <$content as Part>::Image<'a>),)*
+            $($(#[$only])* $kind(#[serde(borrow)] <$content as Container>::Image<'a>),)*
         }
 
         impl AnyChange<'_> {
@@ -213,26 +212,25 @@ macro_rules! types {
 
         impl Parts {
             /// Applies a change to the part of its type. Old content is kept apart in other parts.
-            pub(crate) fn apply(
-                &mut self,
-                older: Option<(&mut Self, &dyn Fn(Dot) -> bool)>,
-                change: &AnyChange<'_>,
-                author: &Author<'_>,
-                around: (&Incarnations, u64),
-                seed: u64,
-            ) {
+            pub(crate) fn apply(&mut self, older: Option<Older<'_, Self>>, change: &AnyChange<'_>, cx: &ApplyContext<'_>) {
                 match change {
                     $($(#[$only])* AnyChange::$kind(change) => {
-                        let part = self.get_mut::<$content>(seed);
+                        let part = self.get_mut::<$content>(cx.seed);
                         match older {
-                            None => part.apply_growing(change, author, around, seed),
-                            Some((older, is_old)) => {
-                                let older = (older.get_mut::<$content>(seed), is_old);
-                                part.apply_beside(older, change, author, around, seed);
-                            }
+                            None => part.apply(change, cx),
+                            Some((older, is_old)) => part.apply_beside((older.get_mut(cx.seed), is_old), change, cx),
                         }
                     })*
                 }
+            }
+
+            /// Returns the parts that follow from the changes of this store and of another one.
+            pub(crate) fn merged(mut self, mut other: Self, sides: &Sides, (incarnations, seed): (&Incarnations, u64)) -> Self {
+                $($(#[$only])* if self.get::<$content>().or(other.get()).is_some() {
+                    self.get_mut::<$content>(seed).merge(other.get_mut(seed), sides, incarnations, seed);
+                })*
+                self.tidy();
+                self
             }
 
             /// Adds entries of a snapshot to the part of their type.

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::change::{Change, FieldSum};
-use super::{AnyChange, ENTRY, Part};
-use crate::causal::{Author, Dot, Incarnations};
-use crate::collections::Slab;
+use super::{AnyChange, ApplyContext, ENTRY, Part};
+use crate::causal::{Author, Dot, Incarnations, Sides};
 use crate::collections::block::COPIED;
+use crate::collections::{Container, Slab};
 use crate::testing::{say, store};
 use crate::{Cursor, Receipt, Reply, Store};
 
@@ -36,91 +36,6 @@ impl Notes {
         if self.iter().all(|(known, _)| *known != dot) {
             self.0.insert(Some((dot, note.to_vec())));
         }
-    }
-}
-
-impl Part for Notes {
-    type Change<'a> = NoteChange<'a>;
-    type Image<'a> = Vec<(Dot, &'a Bytes)>;
-
-    fn new(_: u64) -> Self {
-        Self(Slab::default())
-    }
-
-    fn apply(
-        &mut self,
-        NoteChange::Write(note): &NoteChange<'_>,
-        author: &Author<'_>,
-        _: (&Incarnations, u64),
-    ) {
-        self.add(author.dot, note);
-    }
-
-    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        for cell in 0..u32::try_from(self.end()).unwrap() {
-            if self
-                .0
-                .get(cell)
-                .is_some_and(|note| note.as_ref().is_some_and(|(dot, _)| author.has_seen(*dot)))
-            {
-                self.0.take(cell);
-            }
-        }
-    }
-
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.iter().any(|(dot, _)| test(*dot))
-    }
-
-    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
-        let (mut older, mut newer) = (Self::new(seed), Self::new(seed));
-        for (dot, note) in self.iter() {
-            if is_old(*dot) { &mut older } else { &mut newer }.add(*dot, note);
-        }
-        *self = newer;
-        older
-    }
-
-    fn join(&mut self, other: Self) {
-        other.iter().for_each(|(dot, note)| self.add(*dot, note));
-    }
-
-    fn is_empty(&self) -> bool {
-        self.0.len() == 0
-    }
-
-    fn end(&self) -> usize {
-        self.0.end()
-    }
-
-    fn size_at(&self, cell: u32) -> usize {
-        self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| COPIED + note.len())
-    }
-
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
-        let notes = cells.map_while(|cell| self.0.get(cell)).flatten();
-        notes.map(|(dot, note)| (*dot, Bytes::new(note))).collect()
-    }
-
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        for (dot, note) in snapshot {
-            self.add(name(dot), note);
-        }
-    }
-
-    fn encoding(&self, _: &Incarnations) -> &'static str {
-        "slab"
-    }
-
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
-        self.iter().map(|(_, note)| ENTRY + note.len()).sum()
-    }
-
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let mut notes: Vec<_> =
-            self.iter().map(|(dot, note)| (incarnations.id(dot.incarnation()), dot.number(), note)).collect();
-        notes.sort_unstable();
-        format!("{notes:?}")
     }
 }
 
@@ -205,4 +120,86 @@ fn snapshots_contain_a_new_type_in_chunks() {
     }
     assert!(chunks > 10);
     assert_eq!(snapshot.dump(), store.dump());
+}
+
+impl Part for Notes {
+    type Change<'a> = NoteChange<'a>;
+
+    fn apply(&mut self, NoteChange::Write(note): &NoteChange<'_>, cx: &ApplyContext<'_>) {
+        self.add(cx.author.dot, note);
+    }
+
+    fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
+        for cell in 0..u32::try_from(self.end()).unwrap() {
+            if matches!(self.0.get(cell), Some(Some((dot, _))) if author.has_seen(*dot)) {
+                self.0.take(cell);
+            }
+        }
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "slab"
+    }
+
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+        self.iter().map(|(_, note)| ENTRY + note.len()).sum()
+    }
+
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        format!("{:?}", super::sorted(self.iter().map(|(dot, note)| (incarnations.wire_id(*dot), note))))
+    }
+}
+
+impl Container for Notes {
+    type Image<'a> = Vec<(Dot, &'a Bytes)>;
+
+    fn new(_: u64) -> Self {
+        Self(Slab::default())
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.iter().any(|(dot, _)| test(*dot))
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        let (mut older, mut newer) = (Self::new(seed), Self::new(seed));
+        for (dot, note) in self.iter() {
+            if is_old(*dot) { &mut older } else { &mut newer }.add(*dot, note);
+        }
+        *self = newer;
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        other.iter().for_each(|(dot, note)| self.add(*dot, note));
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.len() == 0
+    }
+
+    fn end(&self) -> usize {
+        self.0.end()
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| COPIED + note.len())
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+        let notes = cells.map_while(|cell| self.0.get(cell)).flatten();
+        notes.map(|(dot, note)| (*dot, Bytes::new(note))).collect()
+    }
+
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        for (dot, note) in snapshot {
+            self.add(name(dot), note);
+        }
+    }
+
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+        let [ours, theirs] = [&*self, other].map(|notes| notes.iter().cloned().collect::<Vec<_>>());
+        *self = Self::new(seed);
+        sides.merge(&ours, &theirs, |(dot, _)| *dot).iter().for_each(|(dot, note)| self.add(*dot, note));
+    }
 }

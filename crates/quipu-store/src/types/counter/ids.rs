@@ -12,16 +12,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
-use crate::collections::Table;
 use crate::collections::block::COPIED;
+use crate::collections::{Container, Table};
 use crate::number::Number;
 use crate::types::change::FieldSum;
 use crate::types::string::mark;
-use crate::types::{ENTRY, Part};
+use crate::types::{ApplyContext, ENTRY, Part};
 
 /// Maximum number of ids of a key that are examined at a time.
 const EXAMINED: u32 = 10_000;
@@ -75,13 +75,8 @@ pub(crate) struct IdsImage {
 #[derive(Serialize, Deserialize)]
 struct IdImage {
     id: Digest,
-    #[serde(deserialize_with = "increments")]
+    #[serde(deserialize_with = "crate::types::small_vec")]
     increments: IdIncrements,
-}
-
-/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
-fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IdIncrements, D::Error> {
-    Vec::deserialize(deserializer).map(SmallVec::from_vec)
 }
 
 impl Ids {
@@ -127,11 +122,7 @@ impl Ids {
         let (from, end) = (self.examined.0, u32::try_from(self.end()).unwrap_or(u32::MAX));
         let until = from.saturating_add(EXAMINED).min(end);
         for cell in from..until {
-            if self
-                .table
-                .at(cell)
-                .is_some_and(|(_, increments)| increments.iter().all(|increment| is_over(increment.dot)))
-            {
+            if self.table.at(cell).is_some_and(|(_, all)| all.iter().all(|one| is_over(one.dot))) {
                 self.table.remove(cell);
                 self.several.remove(&cell);
             }
@@ -187,6 +178,16 @@ impl Ids {
         self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
+    /// Returns the first increment at a cell by the names of the incarnations, which is the same at every site.
+    fn first_at(&self, cell: u32, incarnations: &Incarnations) -> Option<Dot> {
+        self.table
+            .at(cell)?
+            .1
+            .iter()
+            .map(|increment| increment.dot)
+            .min_by_key(|dot| incarnations.wire_id(*dot))
+    }
+
     /// Excludes the increments at a cell that do not count. `first` is the one that counts unless another one is removed.
     fn exclude(&mut self, cell: u32, first: Option<Dot>) {
         let Some((_, increments)) = self.table.at(cell) else { return };
@@ -211,57 +212,12 @@ impl Ids {
         }
         cell
     }
-
-    /// Returns the ids that follow from the changes of both stores. An id that both have counted counts once.
-    pub(crate) fn merged(
-        &self,
-        other: &Self,
-        sides: &Sides,
-        (incarnations, seed): (&Incarnations, u64),
-    ) -> Self {
-        let (mut all, none) = (Self::new(seed), IdIncrements::new());
-        let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
-        for (id, _) in self.table.iter().chain(new) {
-            let [ours, theirs] = [self, other].map(|ids| ids.table.get(id).unwrap_or(&none));
-            let increments = sides.merge(ours, theirs, |increment| increment.dot);
-            if !increments.is_empty() {
-                all.add(id, &increments);
-            }
-        }
-        self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
-        // Each store can have united old exclusions in its own way, so only one of them supplies those that both know.
-        let new = other.excluded.iter().filter(|(dot, _)| !sides.ours.has(**dot));
-        for (dot, by) in self.excluded.iter().chain(new) {
-            if !all.is_removed(*dot) {
-                all.add_excluded(*dot, *by);
-            }
-        }
-        for cell in all.several.clone() {
-            let increments = all.table.at(cell).into_iter().flat_map(|(_, increments)| increments);
-            let name = |dot: &Dot| (incarnations.id(dot.incarnation()), dot.number());
-            let first = increments.map(|increment| increment.dot).min_by_key(name);
-            all.exclude(cell, first);
-        }
-        all
-    }
 }
 
 impl Part for Ids {
     type Change<'a> = IdChange;
-    type Image<'a> = IdsImage;
 
-    fn new(seed: u64) -> Self {
-        Self {
-            table: Table::new(seed),
-            several: BTreeSet::new(),
-            excluded: BTreeMap::new(),
-            totals: BTreeMap::new(),
-            removed: Vec::new(),
-            examined: (0, 0),
-        }
-    }
-
-    fn apply(&mut self, change: &IdChange, author: &Author<'_>, (incarnations, _): (&Incarnations, u64)) {
+    fn apply(&mut self, change: &IdChange, &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>) {
         let increment = Counted { dot: author.dot, by: change.by };
         if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
             && !known.contains(&increment)
@@ -274,11 +230,7 @@ impl Part for Ids {
         }
         let cell = self.add(&change.id, &[increment]);
         if self.several.contains(&cell) {
-            let increments = self.table.at(cell).into_iter().flat_map(|(_, increments)| increments);
-            let first = increments
-                .map(|increment| increment.dot)
-                .min_by_key(|dot| (incarnations.id(dot.incarnation()), dot.number()));
-            self.exclude(cell, first);
+            self.exclude(cell, self.first_at(cell, incarnations));
         }
     }
 
@@ -291,6 +243,44 @@ impl Part for Ids {
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {
             self.exclude(cell, None);
+        }
+    }
+
+    fn leaves_traces(&self) -> bool {
+        true
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "int"
+    }
+
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+        (ENTRY + size_of::<Digest>()) * self.table.len()
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let name = |dot| incarnations.wire_id(dot);
+        let increments = |increments: &IdIncrements| {
+            increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
+        };
+        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, increments(all))).collect();
+        let excluded: BTreeMap<_, _> = self.excluded.iter().map(|(dot, by)| (name(*dot), by)).collect();
+        format!("{ids:?} {excluded:?}")
+    }
+}
+
+impl Container for Ids {
+    type Image<'a> = IdsImage;
+
+    fn new(seed: u64) -> Self {
+        Self {
+            table: Table::new(seed),
+            several: BTreeSet::new(),
+            excluded: BTreeMap::new(),
+            totals: BTreeMap::new(),
+            removed: Vec::new(),
+            examined: (0, 0),
         }
     }
 
@@ -310,10 +300,6 @@ impl Part for Ids {
         other.table.iter().for_each(|(id, increments)| _ = self.add(id, increments));
         other.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(dot, by));
         other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
-    }
-
-    fn leaves_traces(&self) -> bool {
-        true
     }
 
     fn is_empty(&self) -> bool {
@@ -354,22 +340,28 @@ impl Part for Ids {
         snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
-        "int"
-    }
-
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
-        (ENTRY + size_of::<Digest>()) * self.table.len()
-    }
-
-    #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
-        let increments = |increments: &IdIncrements| {
-            increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
-        };
-        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, increments(all))).collect();
-        let excluded: BTreeMap<_, _> = self.excluded.iter().map(|(dot, by)| (name(*dot), by)).collect();
-        format!("{ids:?} {excluded:?}")
+    /// An id that both stores have counted counts once.
+    fn merge(&mut self, other: &Self, sides: &Sides, incarnations: &Incarnations, seed: u64) {
+        let mut all = Self::new(seed);
+        let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
+        for (id, _) in self.table.iter().chain(new) {
+            let [ours, theirs] = [&*self, other].map(|ids| ids.table.get(id).map_or(&[][..], |all| all));
+            let increments = sides.merge(ours, theirs, |increment| increment.dot);
+            if !increments.is_empty() {
+                all.add(id, &increments);
+            }
+        }
+        self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
+        // Each store can have united old exclusions in its own way, so only one of them supplies those that both know.
+        let new = other.excluded.iter().filter(|(dot, _)| !sides.ours.has(**dot));
+        for (dot, by) in self.excluded.iter().chain(new) {
+            if !all.is_removed(*dot) {
+                all.add_excluded(*dot, *by);
+            }
+        }
+        for cell in all.several.clone() {
+            all.exclude(cell, all.first_at(cell, incarnations));
+        }
+        *self = all;
     }
 }

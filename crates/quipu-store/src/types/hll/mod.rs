@@ -13,8 +13,9 @@ use quipu_rdb::write_sketch;
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
-use super::{NoChange, Part};
+use super::{ApplyContext, NoChange, Part, is_behind};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Known, Sides};
+use crate::collections::Container;
 
 /// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
 pub(crate) type Sketch = HyperLogLog<14>;
@@ -112,31 +113,12 @@ impl Shares {
     pub(crate) fn has_register(&self, one: &Sketch) -> bool {
         self.0.iter().any(|share| share.is_alive() && share.registers.includes(one))
     }
-
-    /// Returns the shares that follow from the changes of both stores.
-    pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let is_behind = |share: &&Share| {
-            sides.ours.of(share.last.incarnation()) < sides.theirs.of(share.last.incarnation())
-        };
-        let ours = self
-            .0
-            .iter()
-            .filter(|share| !is_behind(share))
-            .filter_map(|share| share.merged(other, &sides.theirs));
-        let theirs = other.0.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
-        Self(ours.chain(theirs).collect())
-    }
 }
 
 impl Part for Shares {
     type Change<'a> = NoChange;
-    type Image<'a> = Cow<'a, [Share]>;
 
-    fn new(_: u64) -> Self {
-        Self(Vec::new())
-    }
-
-    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
+    fn apply(&mut self, change: &NoChange, _: &ApplyContext<'_>) {
         match *change {}
     }
 
@@ -148,6 +130,41 @@ impl Part for Shares {
                 share.removed = share.removed.max(until);
             }
         }
+    }
+
+    fn leaves_traces(&self) -> bool {
+        true
+    }
+
+    fn has_leftovers(&self, incarnation: Incarnation) -> bool {
+        self.0.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
+    }
+
+    fn drop_leftovers(&mut self, incarnation: Incarnation) {
+        self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        "raw"
+    }
+
+    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+        wire::encode(&self.union()).len()
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let share =
+            |share: &Share| (incarnations.wire_id(share.last), share.removed, share.registers.value());
+        format!("{:?}", super::sorted(self.0.iter().map(share)))
+    }
+}
+
+impl Container for Shares {
+    type Image<'a> = Cow<'a, [Share]>;
+
+    fn new(_: u64) -> Self {
+        Self(Vec::new())
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
@@ -171,24 +188,12 @@ impl Part for Shares {
         }
     }
 
-    fn leaves_traces(&self) -> bool {
-        true
-    }
-
     fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     fn is_shown(&self) -> bool {
         self.0.iter().any(Share::is_alive)
-    }
-
-    fn has_leftovers(&self, incarnation: Incarnation) -> bool {
-        self.0.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
-    }
-
-    fn drop_leftovers(&mut self, incarnation: Incarnation) {
-        self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
     }
 
     /// All shares are in cell 0.
@@ -209,22 +214,11 @@ impl Part for Shares {
         self.0.extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
-        "raw"
-    }
-
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
-        wire::encode(&self.union()).len()
-    }
-
-    #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let share = |share: &Share| {
-            let last = (incarnations.id(share.last.incarnation()), share.last.number());
-            (last, share.removed, share.registers.value())
-        };
-        let mut shares: Vec<_> = self.0.iter().map(share).collect();
-        shares.sort_unstable();
-        format!("{shares:?}")
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
+        let is_behind = |share: &&Share| is_behind(share.last, sides);
+        let ours = self.0.iter().filter(|share| !is_behind(share));
+        let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));
+        let theirs = other.0.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
+        self.0 = ours.chain(theirs).collect();
     }
 }

@@ -12,12 +12,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::change::FieldSum;
-use super::{ENTRY, Part, extrapolate};
-use crate::causal::{Author, Dot, Incarnations};
+use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
+use crate::causal::{Author, Incarnations};
 use crate::collections::Sequence;
-use crate::collections::block::ENTRIES;
 use crate::collections::chunk::{Element, Write};
-use crate::collections::lazy_free::LARGE;
 use position::{Position, Step, mark_of};
 
 /// Elements that are added together. They take memory for a moment.
@@ -85,18 +83,11 @@ impl List {
 
 impl Part for List {
     type Change<'a> = ListChange<'a>;
-    /// Chunks.
-    type Image<'a> = Vec<&'a Bytes>;
-
-    fn new(_: u64) -> Self {
-        Self::default()
-    }
 
     fn apply(
         &mut self,
         change: &ListChange<'_>,
-        author: &Author<'_>,
-        (incarnations, _): (&Incarnations, u64),
+        &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>,
     ) {
         let has_seen = |dot| author.has_seen(dot);
         match change {
@@ -132,22 +123,20 @@ impl Part for List {
 
     fn apply_beside(
         &mut self,
-        (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
+        (older, is_old): Older<'_, Self>,
         change: &ListChange<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        _: u64,
+        cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
-        here.apply(change, author, around);
+        let (here, other) = if is_old(cx.author.dot) { (older, self) } else { (self, older) };
+        here.apply(change, cx);
         match change {
             ListChange::Push { .. } => {}
             ListChange::Put { values, .. } => {
                 for (at, _) in values {
-                    other.retain(Some((at, at)), &mut |_, write| !author.has_seen(write.dot));
+                    other.retain(Some((at, at)), &mut |_, write| !cx.author.has_seen(write.dot));
                 }
             }
-            ListChange::Cut(_) => other.apply(change, author, around),
+            ListChange::Cut(_) => other.apply(change, cx),
         }
     }
 
@@ -157,46 +146,6 @@ impl Part for List {
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
         self.keep(&|dot| !author.has_seen(dot));
-    }
-
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.has(test)
-    }
-
-    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
-        self.take_out(is_old)
-    }
-
-    fn join(&mut self, other: Self) {
-        self.add_all(&other);
-    }
-
-    fn gather(&mut self) {
-        self.gather();
-    }
-
-    fn is_large(&self) -> bool {
-        self.end() >= LARGE / ENTRIES
-    }
-
-    fn is_empty(&self) -> bool {
-        self.is_empty()
-    }
-
-    fn end(&self) -> usize {
-        self.end()
-    }
-
-    fn size_at(&self, cell: u32) -> usize {
-        self.size_at(cell)
-    }
-
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
-        self.copied(cells)
-    }
-
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        self.restore(snapshot, name);
     }
 
     fn encoding(&self, _: &Incarnations) -> &'static str {
@@ -209,14 +158,9 @@ impl Part for List {
 
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String {
-        let write = |write: Write<'_>| {
-            (incarnations.id(write.dot.incarnation()), write.dot.number(), write.value.to_vec())
-        };
-        let elements = self.elements(0).map(|element| {
-            let mut writes: Vec<_> = element.writes().map(write).collect();
-            writes.sort_unstable();
-            (element.position(), writes)
-        });
+        let write = |write: Write<'_>| (incarnations.wire_id(write.dot), write.value.to_vec());
+        let elements =
+            self.elements(0).map(|element| (element.position(), super::sorted(element.writes().map(write))));
         let elements: Vec<_> = elements.collect();
         assert!(elements.is_sorted_by(|one, next| one.0 < next.0) && elements.len() == self.len());
         format!("{elements:?}")

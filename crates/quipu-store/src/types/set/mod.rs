@@ -6,15 +6,15 @@ pub(crate) mod writes;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::FieldSum;
-use super::{ENTRY, NoChange, Part, extrapolate};
-use crate::causal::{Author, Dot, Incarnations};
+use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
+use crate::causal::{Author, Dot, Incarnations, Sides};
 use crate::collections::block::{COPIED, ENTRIES, Origin, Packed};
-use crate::collections::{Block, Either, Table};
+use crate::collections::{Block, Container, Either, Table};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const SMALL: usize = 512;
@@ -46,13 +46,8 @@ pub(crate) struct Many {
 pub(crate) struct Member<'a> {
     #[serde(borrow)]
     name: &'a Bytes,
-    #[serde(deserialize_with = "additions")]
+    #[serde(deserialize_with = "super::small_vec")]
     additions: Additions,
-}
-
-/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
-fn additions<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Additions, D::Error> {
-    Vec::deserialize(deserializer).map(SmallVec::from_vec)
 }
 
 /// The additions of a member in a [block](crate::types::Block). Form 0 is one addition of the origin's incarnation, and form 1 a list.
@@ -123,7 +118,9 @@ impl Members {
     pub(crate) fn remove(&mut self, author: &Author<'_>, members: &[&Bytes]) {
         for member in members {
             match self {
-                Self::Many(many) => many.remove(author, member),
+                Self::Many(many) => {
+                    many.table.find(member).into_iter().for_each(|cell| many.remove_at(author, cell))
+                }
                 Self::Few(block) => {
                     if let Ok(entry) = block.find(member) {
                         let mut additions = block.value(&entry);
@@ -144,18 +141,13 @@ impl Members {
             }
             *self = Self::Many(Box::new(many));
         }
-        match self {
-            Self::Many(many) => many,
-            Self::Few(_) => unreachable!("the table was just made"),
-        }
+        let Self::Many(many) = self else { unreachable!("the table was just made") };
+        many
     }
 
     /// Returns the table of the members, unless they are in a block.
     pub(crate) fn table(&self) -> Option<&Table<First>> {
-        match self {
-            Self::Few(_) => None,
-            Self::Many(many) => Some(&many.table),
-        }
+        if let Self::Many(many) = self { Some(&many.table) } else { None }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -181,7 +173,7 @@ impl Members {
         }
     }
 
-    /// Returns one of them by its index.
+    /// Returns a member by its index in [`Self::names`].
     pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
         match self {
             Self::Few(block) => block.parts().nth(index).map(|(name, ..)| name),
@@ -223,12 +215,6 @@ impl Many {
             *first = author.dot.to_bytes();
         } else {
             self.more.insert((cell, author.dot));
-        }
-    }
-
-    fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
-        if let Some(cell) = self.table.find(member) {
-            self.remove_at(author, cell);
         }
     }
 
@@ -276,7 +262,7 @@ impl Many {
         self.table.range(cells).map(|(cell, name, _)| (name, self.additions_at(cell)))
     }
 
-    /// Maximum often the author had seen all additions, which takes little time.
+    /// Removes everything that the author had seen. Usually that is all, which takes little time.
     fn clear(&mut self, author: &Author<'_>) {
         let has_seen = |first: &First| author.has_seen(Dot::from_bytes(*first));
         if self.table.iter().all(|(_, first)| has_seen(first))
@@ -316,13 +302,8 @@ impl Many {
 
 impl Part for Members {
     type Change<'a> = NoChange;
-    type Image<'a> = Vec<Member<'a>>;
 
-    fn new(_: u64) -> Self {
-        Self::default()
-    }
-
-    fn apply(&mut self, change: &NoChange, _: &Author<'_>, _: (&Incarnations, u64)) {
+    fn apply(&mut self, change: &NoChange, _: &ApplyContext<'_>) {
         match *change {}
     }
 
@@ -333,6 +314,31 @@ impl Part for Members {
             }
             Self::Many(many) => many.clear(author),
         }
+    }
+
+    fn encoding(&self, _: &Incarnations) -> &'static str {
+        let is_small =
+            self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
+        if is_small { "intset" } else { "hashtable" }
+    }
+
+    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+        extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
+    }
+
+    #[cfg(test)]
+    fn dump(&self, incarnations: &Incarnations) -> String {
+        let dots =
+            |additions: Additions| super::sorted(additions.iter().map(|dot| incarnations.wire_id(*dot)));
+        format!("{:?}", super::sorted(self.iter().map(|(name, found)| (Bytes::new(name), dots(found)))))
+    }
+}
+
+impl Container for Members {
+    type Image<'a> = Vec<Member<'a>>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
@@ -402,27 +408,12 @@ impl Part for Members {
         }
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
-        let is_small =
-            self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
-        if is_small { "intset" } else { "hashtable" }
-    }
-
-    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
-        extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
-    }
-
-    #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let additions = |additions: Additions| {
-            let mut dots: Vec<_> =
-                additions.into_iter().map(|dot| (incarnations.id(dot.incarnation()), dot.number())).collect();
-            dots.sort_unstable();
-            dots
-        };
-        let mut members: Vec<_> =
-            self.iter().map(|(name, found)| (Bytes::new(name), additions(found))).collect();
-        members.sort_unstable();
-        format!("{members:?}")
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+        let ours = std::mem::take(self);
+        for name in ours.names().chain(other.names().filter(|name| !ours.contains(name))) {
+            for dot in sides.merge(&ours.additions_of(name), &other.additions_of(name), |dot| *dot) {
+                self.add(&Author { dot, seen: &[] }, &[Bytes::new(name)], seed);
+            }
+        }
     }
 }

@@ -14,6 +14,7 @@ use super::id::{Added, Arrival, Id};
 use super::pending::PendingList;
 use super::{Stream, first_write};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::collections::Container;
 use crate::collections::chunk::Element;
 use crate::ordered;
 
@@ -448,25 +449,19 @@ impl Stream {
 impl Group {
     /// The content without anything that depends on the site.
     pub(super) fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
+        use crate::collections::chunk::Write;
+        use crate::types::sorted;
+
+        let name = |dot| incarnations.wire_id(dot);
         let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
-        let delivered: BTreeMap<_, _> =
-            delivered.map(|(incarnation, number)| (incarnations.id(incarnation), *number)).collect();
-        let named = |named: &SmallVec<[(Dot, u64); 1]>| {
-            let mut named: Vec<_> = named.iter().map(|(dot, time)| (name(*dot), *time)).collect();
-            named.sort_unstable();
-            named
-        };
+        let delivered = sorted(delivered.map(|(incarnation, number)| (incarnations.id(incarnation), number)));
+        let named = |named: &[(Dot, u64)]| sorted(named.iter().map(|(dot, time)| (name(*dot), *time)));
         let consumers: Vec<_> = self.consumers.iter().map(|(name, times)| (name, named(times))).collect();
         self.pending.check();
-        let pending = self.pending.stored().elements(0).map(|entry| {
-            let mut writes: Vec<_> =
-                entry.writes().map(|write| (name(write.dot), write.time, write.value.to_vec())).collect();
-            writes.sort_unstable();
-            (entry.position(), writes)
-        });
-        let pending: Vec<_> = pending.collect();
-        let (group, place) = ((&self.name, self.birth, name(self.dot)), (self.turn, self.last));
-        format!("{group:?} {place:?} {delivered:?} {consumers:?} {pending:?}")
+        let write = |write: Write<'_>| (name(write.dot), write.time, write.value.to_vec());
+        let pending = self.pending.stored().elements(0);
+        let pending: Vec<_> = pending.map(|one| (one.position(), sorted(one.writes().map(write)))).collect();
+        let group = (&self.name, self.birth, name(self.dot), self.turn, self.last);
+        format!("{group:?} {delivered:?} {consumers:?} {pending:?}")
     }
 }

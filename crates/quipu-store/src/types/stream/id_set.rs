@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use super::id::Id;
 use crate::causal::Incarnation;
-use crate::collections::Sequence;
 use crate::collections::chunk::{Element, Spot, Write};
+use crate::collections::{Container, Sequence};
 use crate::varint::{read, write};
 
 /// A set of ids.

@@ -17,19 +17,16 @@ mod plain;
 mod snapshot;
 pub(crate) mod writes;
 
-use std::ops::Range;
-
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::FieldSum;
-use super::{ENTRY, Part, extrapolate};
+use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
 use crate::causal::{Author, Dot, Incarnations};
-use crate::collections::Sequence;
-use crate::collections::block::{ENTRIES, take};
+use crate::collections::block::take;
 use crate::collections::chunk::{Element, Write};
-use crate::collections::lazy_free::LARGE;
+use crate::collections::{Container, Sequence};
 use crate::ordered;
 use crate::varint::write;
 use authors::Authors;
@@ -37,7 +34,6 @@ use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
 pub(crate) use plain::PlainStream;
-use snapshot::StreamImage;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
 pub(crate) const STREAM_NODE: usize = 100;
@@ -286,17 +282,11 @@ impl Stream {
 
 impl Part for Stream {
     type Change<'a> = StreamChange<'a>;
-    type Image<'a> = StreamImage<'a>;
-
-    fn new(_: u64) -> Self {
-        Self::default()
-    }
 
     fn apply(
         &mut self,
         change: &StreamChange<'_>,
-        author: &Author<'_>,
-        (incarnations, _): (&Incarnations, u64),
+        &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>,
     ) {
         match change {
             StreamChange::Add { id, texts } => {
@@ -328,18 +318,16 @@ impl Part for Stream {
 
     fn apply_beside(
         &mut self,
-        (older, is_old): (&mut Self, &dyn Fn(Dot) -> bool),
+        (older, is_old): Older<'_, Self>,
         change: &StreamChange<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        _: u64,
+        cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(author.dot) { (older, self) } else { (self, older) };
-        here.apply(change, author, around);
+        let (here, other) = if is_old(cx.author.dot) { (older, self) } else { (self, older) };
+        here.apply(change, cx);
         if !Self::adds(change) {
-            other.apply(change, author, around);
+            other.apply(change, cx);
         } else if !matches!(change, StreamChange::Group { .. }) {
-            other.lasts.retain(|(dot, _)| !author.has_seen(*dot));
+            other.lasts.retain(|(dot, _)| !cx.author.has_seen(*dot));
         }
     }
 
@@ -363,73 +351,6 @@ impl Part for Stream {
         }
     }
 
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.lasts.iter().any(|(dot, _)| test(*dot))
-            || self.groups.all().any(|group| test(group.dot))
-            || self.entries.has(test)
-    }
-
-    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
-        // Records of late entries that are in the other part have no effect.
-        let (entries, groups) = (self.entries.take_out(is_old), self.groups.take_out(is_old));
-        self.authors.drop_index();
-        let mut older = Self { entries, groups, ..self.clone() };
-        older.lasts.retain(|(dot, _)| is_old(*dot));
-        self.lasts.retain(|(dot, _)| !is_old(*dot));
-        older
-    }
-
-    fn join(&mut self, other: Self) {
-        for entry in other.entries.elements(0) {
-            self.authors.restore(std::slice::from_ref(&entry));
-            for write in entry.writes() {
-                let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
-                let content = self.names.pack(&texts);
-                self.entries
-                    .put(&entry.position(), Write { value: Bytes::new(&content), ..write }, |_| false);
-            }
-        }
-        self.late.add_all(&other.late);
-        self.groups.join(other.groups);
-        let new = other.lasts.into_iter().filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
-        let new: SmallVec<[_; 1]> = new.collect();
-        self.lasts.extend(new);
-        self.top = self.top.max(other.top);
-        self.arrived = self.arrived.max(other.arrived);
-        self.added = self.added.max(other.added);
-        self.removed = self.removed.max(other.removed);
-    }
-
-    fn gather(&mut self) {
-        self.entries.gather();
-        self.late.gather();
-    }
-
-    fn is_large(&self) -> bool {
-        self.end() >= LARGE / ENTRIES || self.count_groups() + self.count_consumers() >= LARGE
-    }
-
-    fn is_empty(&self) -> bool {
-        self.entries.is_empty() && self.lasts.is_empty() && self.groups.is_empty()
-    }
-
-    fn end(&self) -> usize {
-        self.entries.end().max(self.late.end()).max(self.groups.end())
-    }
-
-    fn size_at(&self, cell: u32) -> usize {
-        let pending: usize = self.groups.all().map(|group| group.pending.stored().size_at(cell)).sum();
-        self.entries.size_at(cell) + self.late.size_at(cell) + pending
-    }
-
-    fn copied(&self, cells: Range<u32>) -> StreamImage<'_> {
-        StreamImage::of(self, cells)
-    }
-
-    fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
-        snapshot.add_to(self, name);
-    }
-
     fn encoding(&self, _: &Incarnations) -> &'static str {
         "stream"
     }
@@ -441,19 +362,16 @@ impl Part for Stream {
 
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
-        let entries = self.entries.elements(0).map(|entry| {
-            let mut writes: Vec<_> = entry
-                .writes()
-                .map(|write| (name(write.dot), format!("{:?}", self.names.unpack(write.value))))
-                .collect();
-            writes.sort_unstable();
-            (entry.position(), writes)
-        });
+        let write = |write: Write<'_>| {
+            (incarnations.wire_id(write.dot), format!("{:?}", self.names.unpack(write.value)))
+        };
+        let entries = self
+            .entries
+            .elements(0)
+            .map(|entry| (entry.position(), super::sorted(entry.writes().map(write))));
         let entries: Vec<_> = entries.collect();
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
-        let mut lasts: Vec<_> = self.lasts.iter().map(|(dot, id)| (name(*dot), *id)).collect();
-        lasts.sort_unstable();
+        let lasts = super::sorted(self.lasts.iter().map(|(dot, id)| (incarnations.wire_id(*dot), *id)));
         let groups: Vec<_> = self.groups.all().map(|group| group.dump(incarnations)).collect();
         for group in self.groups.all() {
             assert_eq!(self.lag(group), self.undelivered(group).count());

@@ -5,6 +5,7 @@ use serde_bytes::Bytes;
 use super::groups::Group;
 use super::id::{Arrival, Id};
 use super::{Entry, Stream};
+use crate::collections::Container;
 
 pub(crate) struct PlainStream<'a> {
     /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.

@@ -1,18 +1,21 @@
-//! Streams and their groups in snapshots: their encoding, which never changes, and the merge of two snapshots.
+//! Streams as [containers](Container): their division at an expiry, their encoding in snapshots, which never changes, and their merge.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::Stream;
 use super::groups::{Group, Groups};
 use super::id::{Arrival, Id};
 use super::pending::PendingList;
-use crate::causal::{Dot, Sides};
-use crate::collections::Sequence;
+use crate::causal::{Dot, Incarnations, Sides};
+use crate::collections::block::ENTRIES;
 use crate::collections::chunk::Write;
+use crate::collections::lazy_free::LARGE;
+use crate::collections::{Container, Sequence};
 use crate::ordered;
 
 /// A part of a stream in a snapshot of the store.
@@ -37,50 +40,6 @@ struct Head {
     lasts: Vec<(Dot, Id)>,
     added: u64,
     removed: Id,
-}
-
-impl<'a> StreamImage<'a> {
-    /// Returns the part of a stream in a range of cells.
-    pub(super) fn of(stream: &'a Stream, cells: Range<u32>) -> Self {
-        let Stream { top, arrived, added, removed, .. } = *stream;
-        let head = Head { top, arrived, lasts: stream.lasts.to_vec(), added, removed };
-        let groups = stream.groups.all().map(|group| GroupImage {
-            name: Bytes::new(&group.name),
-            birth: group.birth,
-            pending: group.pending.stored().copied(cells.clone()),
-            head: (cells.start == 0).then(|| group.head()),
-        });
-        Self {
-            head: (cells.start == 0).then_some(head),
-            groups: groups.collect(),
-            entries: stream.entries.copied(cells.clone()),
-            late: stream.late.copied(cells),
-            names: stream.names.copied(),
-        }
-    }
-
-    /// Adds this part to a stream. `name` converts its dots into those of this store.
-    pub(super) fn add_to(self, stream: &mut Stream, name: &impl Fn(Dot) -> Dot) {
-        stream.names.restore(&self.names);
-        for chunk in self.entries {
-            let entries = Sequence::renamed(chunk, name);
-            stream.authors.restore(&entries);
-            stream.entries.add(&entries);
-        }
-        stream.late.restore(self.late, name);
-        for GroupImage { name: group, birth, pending, head } in self.groups {
-            if let Some(head) = head {
-                stream.groups.put(head.into_group(group, birth, name));
-            }
-            // All changes of a newer group come after the snapshot.
-            stream.groups.change(group, birth, |group| group.pending.restore(pending, name));
-        }
-        if let Some(head) = self.head {
-            stream.lasts = head.lasts.into_iter().map(|(dot, id)| (name(dot), id)).collect();
-            (stream.top, stream.arrived) = (head.top, head.arrived);
-            (stream.added, stream.removed) = (head.added, head.removed);
-        }
-    }
 }
 
 /// A part of a group in a snapshot of the store.
@@ -131,9 +90,9 @@ impl Group {
             if (other.turn, other.last) > (self.turn, self.last) { (other, self) } else { (self, other) };
         let mut group = later.clone();
         if earlier.turn == later.turn {
-            (0..)
-                .zip(&earlier.delivered)
-                .for_each(|(incarnation, number)| group.deliver(incarnation, *number));
+            for (incarnation, number) in (0..).zip(&earlier.delivered) {
+                group.deliver(incarnation, *number);
+            }
         }
         group.consumers.clear();
         for name in self.consumers.keys().chain(other.consumers.keys()) {
@@ -146,9 +105,7 @@ impl Group {
         }
         let pending = self.pending.stored().merged(other.pending.stored(), sides);
         group.pending = PendingList::default();
-        group
-            .pending
-            .restore(pending.copied(0..u32::try_from(pending.end()).unwrap_or(u32::MAX)), &|dot: Dot| dot);
+        group.pending.restore(pending.copied(0..u32::MAX), &|dot| dot);
         group
     }
 }
@@ -166,9 +123,115 @@ impl GroupHead<'_> {
     }
 }
 
-impl Stream {
-    /// Adds the changes of another store. Its new entries arrive now, in the order in which they arrived there.
-    pub(crate) fn merge(&mut self, other: &Self, sides: &Sides) {
+impl Container for Stream {
+    type Image<'a> = StreamImage<'a>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.lasts.iter().any(|(dot, _)| test(*dot))
+            || self.groups.all().any(|group| test(group.dot))
+            || self.entries.has(test)
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        // Records of late entries that are in the other part have no effect.
+        let entries = self.entries.split_off(is_old, seed);
+        let groups = self.groups.take_out(is_old);
+        self.authors.drop_index();
+        let mut older = Self { entries, groups, ..self.clone() };
+        older.lasts.retain(|(dot, _)| is_old(*dot));
+        self.lasts.retain(|(dot, _)| !is_old(*dot));
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        for entry in other.entries.elements(0) {
+            self.authors.restore(std::slice::from_ref(&entry));
+            for write in entry.writes() {
+                let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
+                let content = self.names.pack(&texts);
+                self.entries
+                    .put(&entry.position(), Write { value: Bytes::new(&content), ..write }, |_| false);
+            }
+        }
+        self.late.join(other.late);
+        self.groups.join(other.groups);
+        let new = other.lasts.into_iter().filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
+        let new: SmallVec<[_; 1]> = new.collect();
+        self.lasts.extend(new);
+        self.top = self.top.max(other.top);
+        self.arrived = self.arrived.max(other.arrived);
+        self.added = self.added.max(other.added);
+        self.removed = self.removed.max(other.removed);
+    }
+
+    fn gather(&mut self) {
+        self.entries.gather();
+        self.late.gather();
+    }
+
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE / ENTRIES || self.count_groups() + self.count_consumers() >= LARGE
+    }
+
+    fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.lasts.is_empty() && self.groups.is_empty()
+    }
+
+    fn end(&self) -> usize {
+        self.entries.end().max(self.late.end()).max(self.groups.end())
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        let pending: usize = self.groups.all().map(|group| group.pending.stored().size_at(cell)).sum();
+        self.entries.size_at(cell) + self.late.size_at(cell) + pending
+    }
+
+    fn copied(&self, cells: Range<u32>) -> StreamImage<'_> {
+        let Self { top, arrived, added, removed, .. } = *self;
+        let head = Head { top, arrived, lasts: self.lasts.to_vec(), added, removed };
+        let groups = self.groups.all().map(|group| GroupImage {
+            name: Bytes::new(&group.name),
+            birth: group.birth,
+            pending: group.pending.stored().copied(cells.clone()),
+            head: (cells.start == 0).then(|| group.head()),
+        });
+        StreamImage {
+            head: (cells.start == 0).then_some(head),
+            groups: groups.collect(),
+            entries: self.entries.copied(cells.clone()),
+            late: self.late.copied(cells),
+            names: self.names.copied(),
+        }
+    }
+
+    fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
+        self.names.restore(&snapshot.names);
+        for chunk in snapshot.entries {
+            let entries = Sequence::renamed(chunk, name);
+            self.authors.restore(&entries);
+            self.entries.add(&entries);
+        }
+        self.late.restore(snapshot.late, name);
+        for GroupImage { name: group, birth, pending, head } in snapshot.groups {
+            if let Some(head) = head {
+                self.groups.put(head.into_group(group, birth, name));
+            }
+            // All changes of a newer group come after the snapshot.
+            self.groups.change(group, birth, |group| group.pending.restore(pending, name));
+        }
+        if let Some(head) = snapshot.head {
+            self.lasts = head.lasts.into_iter().map(|(dot, id)| (name(dot), id)).collect();
+            (self.top, self.arrived) = (head.top, head.arrived);
+            (self.added, self.removed) = (head.added, head.removed);
+        }
+    }
+
+    /// The new entries of the other store arrive now, in the order in which they arrived there.
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
         let mut kept = BTreeSet::new();
         other.entries.elements(0).for_each(|entry| kept.extend(entry.writes().map(|write| write.dot)));
         self.cut(None, |dot| sides.theirs.has(dot) && !kept.contains(&dot));

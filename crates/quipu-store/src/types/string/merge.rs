@@ -3,6 +3,7 @@
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::causal::{Dot, Known, Sides};
 use crate::ordered;
+use crate::types::is_behind;
 
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
@@ -16,10 +17,10 @@ impl Scalar {
                 .clone()
         });
         let mut all = More { writes: writes.collect(), ..More::default() };
-        for increments in self.increments().iter().filter(|increments| !is_behind(increments, sides)) {
+        for increments in self.increments().iter().filter(|sum| !is_behind(sum.last, sides)) {
             all.increments.extend(increments.merged(other, &sides.theirs));
         }
-        for increments in other.increments().iter().filter(|increments| is_behind(increments, sides)) {
+        for increments in other.increments().iter().filter(|sum| is_behind(sum.last, sides)) {
             all.increments.extend(increments.merged(self, &sides.ours));
         }
         sort(&mut all.increments);
@@ -89,11 +90,6 @@ impl Scalar {
         scalar.drop_replaced();
         scalar
     }
-}
-
-/// Returns true if the other store knows more changes of the incarnation that made these increments, and so has the newer sums.
-fn is_behind(increments: &Increments, sides: &Sides) -> bool {
-    sides.ours.of(increments.last.incarnation()) < sides.theirs.of(increments.last.incarnation())
 }
 
 impl Increments {

@@ -34,7 +34,7 @@ pub(crate) mod writes;
 
 use std::borrow::Cow;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::change::{Change, SeenSum, known_sums, own_sums};
@@ -60,7 +60,7 @@ pub(crate) struct Scalar {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct More {
     writes: Vec<Write>,
-    #[serde(deserialize_with = "increments")]
+    #[serde(deserialize_with = "super::small_vec")]
     increments: SmallVec<[Increments; 1]>,
     folded: Vec<Folded>,
     /// Bits that `SETBIT` has changed. Snapshots contain them separately.
@@ -74,11 +74,6 @@ struct Folded {
     /// The latest of these increments.
     last: Dot,
     total: Number,
-}
-
-/// Decodes a `Vec` first, because `SmallVec` would reserve as much memory as damaged bytes announce.
-fn increments<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SmallVec<[Increments; 1]>, D::Error> {
-    Vec::deserialize(deserializer).map(|increments| increments.into_iter().collect())
 }
 
 /// The increments of one incarnation.
@@ -287,16 +282,17 @@ impl Scalar {
         self.drop_replaced();
     }
 
-    /// Replaces increments of the author's site by their sum, unless they were removed meanwhile.
+    /// Replaces increments of the author's site by their sum, unless they were removed meanwhile. `last` is the latest of them.
     pub(crate) fn fold(
         &mut self,
         author: &Author<'_>,
-        new: (Dot, Number),
+        last: Dot,
+        mut total: Number,
         seen: &[SeenSum],
-        is_of_site: impl Fn(Dot) -> bool,
+        incarnations: &Incarnations,
     ) {
+        let is_of_site = |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
         let more = self.more.get_or_insert_default();
-        let (last, mut total) = new;
         let same = more.folded.iter().find(|folded| folded.last == last);
         let mut increments =
             more.increments.iter().filter(|increments| increments.last.incarnation() == last.incarnation());
@@ -433,25 +429,18 @@ impl Scalar {
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
     pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot: Dot| (incarnations.id(dot.incarnation()), dot.number());
-        let mut writes: Vec<_> = self
-            .writes()
-            .map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)))
-            .collect();
-        writes.sort_unstable();
+        let name = |dot| incarnations.wire_id(dot);
+        let writes =
+            self.writes().map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)));
+        let increments = self.increments().iter().filter(|entry| entry.last.number() != Dot::PENDING);
         let increments =
-            self.increments().iter().filter(|increments| increments.last.number() != Dot::PENDING);
-        let mut increments: Vec<_> =
-            increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)).collect();
-        increments.sort_unstable_by_key(|(last, _, _)| *last);
-        let mut folded: Vec<_> =
-            self.folded().iter().map(|folded| (name(folded.last), &folded.total)).collect();
-        folded.sort_unstable();
+            super::sorted(increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)));
+        let folded = super::sorted(self.folded().iter().map(|folded| (name(folded.last), &folded.total)));
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
             return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(incarnations)));
         }
-        format!("{writes:?} {increments:?} {folded:?}")
+        format!("{:?} {increments:?} {folded:?}", super::sorted(writes))
     }
 
     fn tidy(&mut self) {
@@ -476,15 +465,15 @@ impl Scalar {
     ) {
         match change {
             Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
-            Change::Fold { last: (incarnation, number), total, seen, .. } => {
-                // A sum of unknown increments can only come from damaged bytes. No removal could have seen it.
-                let is_known =
-                    |incarnation: &Incarnation| (1..=incarnations.known(*incarnation)).contains(number);
-                if let Some(incarnation) = incarnations.find(*incarnation).filter(is_known) {
-                    let new = (Dot::new(incarnation, *number), total.clone());
-                    let is_of_site =
-                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
-                    self.fold(author, new, &own_sums(&known_sums(seen, incarnations)), is_of_site);
+            Change::Fold { last, total, seen, .. } => {
+                if let Some(last) = incarnations.known_dot(*last) {
+                    self.fold(
+                        author,
+                        last,
+                        total.clone(),
+                        &own_sums(&known_sums(seen, incarnations)),
+                        incarnations,
+                    );
                 }
             }
             Change::Write { time, value, seen, .. } => {

@@ -6,24 +6,23 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use smallvec::SmallVec;
-
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Table;
 use crate::collections::block::COPIED;
 use crate::collections::order::Order;
 use crate::types::counter::tally::Packed;
+use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Rule, Scalar, Written};
 
 #[derive(Clone)]
 pub(crate) struct Many {
-    pub(super) table: Table<Entry>,
+    table: Table<Entry>,
     /// The content of members that have no compact form, by cell.
     others: BTreeMap<u32, Scalar>,
     /// The cells of the members that have a score, by score and name.
-    pub(super) order: Order,
+    order: Order,
     /// Number of members with increments.
-    pub(super) incremented: usize,
+    incremented: usize,
 }
 
 /// A member in 21 bytes.
@@ -108,10 +107,6 @@ impl Entry {
 
 /// Reading.
 impl Many {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), incremented: 0 }
-    }
-
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
         self.table.get(member).and_then(Entry::score)
     }
@@ -137,11 +132,6 @@ impl Many {
         own.map(Cow::Owned).or_else(|| self.others.get(&cell).map(Cow::Borrowed))
     }
 
-    /// Returns the members in a range of cells, with all their content.
-    pub(super) fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        self.table.range(cells).filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
-    }
-
     /// Returns a member that has something else than one written score.
     pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         let cell = if self.incremented > 0 { self.table.find(member)? } else { return None };
@@ -153,54 +143,10 @@ impl Many {
     pub(super) fn is_other(&self, member: &[u8]) -> bool {
         self.table.get(member).is_some_and(|entry| matches!(entry, Entry::Other(_)))
     }
-
-    pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        let has = |entry: &Entry| match entry {
-            Entry::Written(_, origin, _) => test(origin.dot()),
-            Entry::Increments(increments) => test(increments.last()),
-            Entry::Other(_) => false,
-        };
-        self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
-    }
-
-    pub(super) fn size_at(&self, cell: u32) -> usize {
-        let size = self.others.get(&cell).map_or(COPIED, Scalar::size);
-        self.table.at(cell).map_or(0, |(name, _)| COPIED + name.len() + size)
-    }
 }
 
 /// Changes.
 impl Many {
-    pub(super) fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
-        let cell = self.table.find_or_insert(member, || Entry::Other(None));
-        self.change_at(cell, change);
-    }
-
-    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
-        let Some((_, entry)) = self.table.at(cell) else { return };
-        let mut scalar = entry.to_scalar().or_else(|| self.others.remove(&cell)).unwrap_or_default();
-        let had_increments = scalar.has_increments();
-        change(&mut scalar);
-        self.incremented =
-            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
-        let entry = Entry::of(&scalar);
-        self.set(cell, entry);
-        if scalar.is_empty() {
-            self.table.remove(cell);
-        } else if matches!(entry, Entry::Other(_)) {
-            self.others.insert(cell, scalar);
-        }
-    }
-
-    /// Changes the content of all members.
-    pub(super) fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
-        for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
-            let Some((name, _)) = self.table.at(cell) else { continue };
-            let name = SmallVec::<[u8; 64]>::from_slice(name);
-            self.change_at(cell, |scalar| change(&name, scalar));
-        }
-    }
-
     /// Replaces an entry, and moves the member to its place in the order.
     fn set(&mut self, cell: u32, new: Entry) {
         let Some((name, entry)) = self.table.at(cell) else { return };
@@ -245,6 +191,65 @@ impl Many {
             (self.order, self.incremented) = (Order::default(), 0);
             self.table.clear();
             self.others.clear();
+        }
+    }
+}
+
+impl ScalarTable for Many {
+    type Entry = Entry;
+
+    fn table(&self) -> &Table<Entry> {
+        &self.table
+    }
+
+    fn len(&self) -> usize {
+        self.order.len()
+    }
+
+    fn has_increments(&self) -> bool {
+        self.incremented > 0
+    }
+
+    fn new(seed: u64) -> Self {
+        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), incremented: 0 }
+    }
+
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+        self.table.range(cells).filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        let has = |entry: &Entry| match entry {
+            Entry::Written(_, origin, _) => test(origin.dot()),
+            Entry::Increments(increments) => test(increments.last()),
+            Entry::Other(_) => false,
+        };
+        self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        let size = self.others.get(&cell).map_or(COPIED, Scalar::size);
+        self.table.at(cell).map_or(0, |(name, _)| COPIED + name.len() + size)
+    }
+
+    fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
+        let cell = self.table.find_or_insert(member, || Entry::Other(None));
+        self.change_at(cell, change);
+    }
+
+    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
+        let Some((_, entry)) = self.table.at(cell) else { return };
+        let mut scalar = entry.to_scalar().or_else(|| self.others.remove(&cell)).unwrap_or_default();
+        let had_increments = scalar.has_increments();
+        change(&mut scalar);
+        self.incremented =
+            self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
+        let entry = Entry::of(&scalar);
+        self.set(cell, entry);
+        if scalar.is_empty() {
+            self.table.remove(cell);
+        } else if matches!(entry, Entry::Other(_)) {
+            self.others.insert(cell, scalar);
         }
     }
 }

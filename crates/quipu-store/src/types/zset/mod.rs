@@ -17,25 +17,21 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{FieldSum, SeenSum};
+use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar};
-use super::{ENTRY, Part, extrapolate};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
+use crate::causal::{Author, Incarnation, Incarnations};
 use crate::collections::block::ENTRIES;
-use crate::collections::{Block, Either, Table};
+use crate::collections::{Block, Container, Either};
 use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
-pub(crate) use many::Entry as Member;
 use many::{Many, is_before};
 
 /// Maximum number of members, and most bytes of a name, of a sorted set that Redis stores in one piece.
 const SMALL: (usize, usize) = (128, 64);
 
 /// The members of a sorted set. A member without a score is kept while its increments are needed.
-#[derive(Clone)]
-pub(crate) enum SortedSet {
-    Few(Block<Scalar>),
-    Many(Box<Many>),
-}
+pub(crate) type SortedSet = ScalarMap<Many>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
@@ -58,30 +54,8 @@ pub(crate) enum ScoreChange<'a> {
     Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
 }
 
-impl Default for SortedSet {
-    fn default() -> Self {
-        Self::Few(Block::default())
-    }
-}
-
 /// Reading.
 impl SortedSet {
-    /// Returns the table of the members, unless they are in a block.
-    pub(crate) fn table(&self) -> Option<&Table<Member>> {
-        match self {
-            Self::Few(_) => None,
-            Self::Many(many) => Some(&many.table),
-        }
-    }
-
-    /// Number of members with a score.
-    pub(crate) fn len(&self) -> usize {
-        match self {
-            Self::Few(block) => block.parts().count(),
-            Self::Many(many) => many.order.len(),
-        }
-    }
-
     /// Returns true if Redis would store the members in one piece.
     pub(crate) fn is_small(&self) -> bool {
         let (max, longest) = SMALL;
@@ -132,15 +106,7 @@ impl SortedSet {
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
             Self::Few(block) => block.find(member).ok().map(|entry| Cow::Owned(block.value(&entry))),
-            Self::Many(many) => many.scalar_at(many.table.find(member)?),
-        }
-    }
-
-    /// All members with their whole content.
-    fn iter(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        match self {
-            Self::Few(block) => Either::Few(block.iter().map(|(name, scalar)| (name, Cow::Owned(scalar)))),
-            Self::Many(many) => Either::Many(many.scalars(0..u32::MAX)),
+            Self::Many(many) => many.scalar_at(many.table().find(member)?),
         }
     }
 
@@ -160,20 +126,13 @@ impl SortedSet {
         }
     }
 
-    pub(crate) fn has_increments(&self) -> bool {
-        match self {
-            Self::Few(block) => block.entries().any(|entry| entry.form > 1),
-            Self::Many(many) => many.incremented > 0,
-        }
-    }
-
     /// The members with increments, and others that have no compact form.
     pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         let members = self.has_increments().then(|| self.iter()).into_iter().flatten();
         members.filter(|(_, scalar)| scalar.one_score().is_none())
     }
 
-    /// Returns one of them.
+    /// Returns a member if it has increments, or no compact form.
     pub(crate) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         match self {
             Self::Few(block) => {
@@ -207,138 +166,78 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
     members
 }
 
-/// Old content that is kept apart, and the test for it.
-type Older<'a> = Option<(&'a mut SortedSet, &'a dyn Fn(Dot) -> bool)>;
-
-/// Changes. Hashes of a new table depend on `seed`.
+/// Changes.
 impl SortedSet {
-    /// Returns the table of the members. If there is none yet, it is made.
-    fn many_mut(&mut self, seed: u64) -> &mut Many {
-        if let Self::Few(block) = self {
-            let mut many = Many::new(seed);
-            block.iter().for_each(|(member, scalar)| many.change(member, |known| *known = scalar));
-            *self = Self::Many(Box::new(many));
-        }
+    /// Writes a score. Returns false and changes nothing if that needs the member's whole content.
+    fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) -> bool {
         match self {
-            Self::Many(many) => many,
-            Self::Few(_) => unreachable!("the table was just made"),
-        }
-    }
-
-    fn change(&mut self, member: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
-        match self {
-            Self::Few(block) => {
-                if let Err(scalar) = block.change(member, change) {
-                    self.many_mut(seed).change(member, |known| *known = scalar);
-                }
-            }
-            Self::Many(many) => many.change(member, change),
-        }
-    }
-
-    /// Changes a member of which a part can be kept apart.
-    fn change_beside(
-        &mut self,
-        older: &mut Older<'_>,
-        member: &[u8],
-        seed: u64,
-        change: &dyn Fn(&mut Scalar),
-    ) {
-        let Some((older, is_old)) = older else { return self.change(member, seed, change) };
-        let mut old = older.scalar(member).map(Cow::into_owned).unwrap_or_default();
-        self.change(member, seed, |scalar| {
-            scalar.join(std::mem::take(&mut old));
-            change(scalar);
-            old = scalar.split_off(is_old);
-        });
-        older.change(member, seed, |scalar| *scalar = old);
-    }
-
-    fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar)) {
-        match self {
-            Self::Few(block) => block.change_all(change),
-            Self::Many(many) => many.change_all(change),
-        }
-    }
-
-    fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8], seed: u64) {
-        match self {
-            Self::Few(block) => {
-                let value = written.to_bytes();
-                if !block.write(member, time, &value, author) {
-                    self.change(member, seed, |scalar| scalar.write(author, time, &value, &[]));
-                }
-            }
+            Self::Few(block) => return block.write(member, time, &written.to_bytes(), author),
             Self::Many(many) => many.write(author, time, written, member),
         }
+        true
     }
 
-    /// Applies a change. A part of the content can be kept apart in `older`.
+    /// Applies a change. Old content can be kept apart in `older`.
     fn apply_to(
         &mut self,
-        mut older: Older<'_>,
+        mut older: Option<Older<'_, Self>>,
         change: &ScoreChange<'_>,
-        author: &Author<'_>,
-        (incarnations, mark): (&Incarnations, u64),
-        seed: u64,
+        cx: &ApplyContext<'_>,
     ) {
+        let ApplyContext { author, incarnations, mark, seed } = *cx;
+        let is_whole = older.is_none();
+        let mut edit = |set: &mut Self, member: &[u8], change: &dyn Fn(&mut Scalar)| {
+            let Some((older, is_old)) = &mut older else { return set.change(member, seed, change) };
+            let mut old = older.scalar(member).map(Cow::into_owned).unwrap_or_default();
+            set.change(member, seed, |scalar| {
+                scalar.join(std::mem::take(&mut old));
+                change(scalar);
+                old = scalar.split_off(is_old);
+            });
+            older.change(member, seed, |scalar| *scalar = old);
+        };
         match change {
             ScoreChange::Write { time, rule, scores } => {
                 if scores.len() > ENTRIES {
-                    self.many_mut(seed);
+                    self.spread(seed);
                 }
                 for (member, score) in scores.iter().filter(|(_, score)| !score.is_nan()) {
                     let written = Written { rule: *rule, score: *score };
-                    if older.is_none() {
-                        self.write(author, *time, written, member, seed);
-                    } else {
-                        let value = written.to_bytes();
-                        self.change_beside(&mut older, member, seed, &|scalar| {
-                            scalar.write(author, *time, &value, &[]);
-                        });
+                    let is_written = is_whole && self.write(author, *time, written, member);
+                    if !is_written {
+                        edit(self, member, &|scalar| scalar.write(author, *time, &written.to_bytes(), &[]));
                     }
                 }
             }
             ScoreChange::Remove(members) => {
                 for member in members {
-                    self.change_beside(&mut older, member, seed, &|scalar| scalar.clear(author, &[]));
+                    edit(self, member, &|scalar| scalar.clear(author, &[]));
                 }
             }
             ScoreChange::Increment { member, total, by } => {
                 if let Self::Few(block) = self
-                    && (mark, older.is_none()) == (0, true)
+                    && is_whole
+                    && mark == 0
                     && block.increment(member, total, by, author.dot).is_some()
                 {
                     return;
                 }
-                self.change_beside(&mut older, member, seed, &|scalar| {
-                    scalar.increment(author.dot, total.clone(), by, mark);
-                });
+                edit(self, member, &|scalar| scalar.increment(author.dot, total.clone(), by, mark));
             }
             ScoreChange::Free(increments) => {
                 for (member, (incarnation, last), total) in increments {
                     if let Some(incarnation) = incarnations.find(*incarnation) {
-                        self.change_beside(&mut older, member, seed, &|scalar| {
-                            scalar.remove_increments(incarnation, *last, total);
-                        });
+                        edit(self, member, &|scalar| scalar.remove_increments(incarnation, *last, total));
                     }
                 }
             }
             ScoreChange::Fold { member, last, total, seen } => {
-                let sums = seen.iter().filter_map(|sum| {
-                    Some(SeenSum {
-                        incarnation: incarnations.find(sum.incarnation)?,
-                        total: sum.total.clone(),
-                    })
+                let Some(last) = incarnations.known_dot(*last) else { return };
+                let sums = seen.iter().filter_map(|SeenSum { incarnation, total }| {
+                    Some(SeenSum { incarnation: incarnations.find(*incarnation)?, total: total.clone() })
                 });
                 let sums: SmallVec<[SeenSum; 1]> = sums.collect();
-                if let Some(last) = incarnations.known_dot(*last) {
-                    let is_of_site =
-                        |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
-                    self.change_beside(&mut older, member, seed, &|scalar| {
-                        scalar.fold(author, (last, total.clone()), &sums, is_of_site);
-                    });
-                }
+                edit(self, member, &|scalar| scalar.fold(author, last, total.clone(), &sums, incarnations));
             }
         }
     }
@@ -346,35 +245,13 @@ impl SortedSet {
 
 impl Part for SortedSet {
     type Change<'a> = ScoreChange<'a>;
-    type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 
-    fn new(_: u64) -> Self {
-        Self::default()
+    fn apply(&mut self, change: &ScoreChange<'_>, cx: &ApplyContext<'_>) {
+        self.apply_to(None, change, cx);
     }
 
-    fn apply(&mut self, change: &ScoreChange<'_>, author: &Author<'_>, around: (&Incarnations, u64)) {
-        self.apply_growing(change, author, around, 0);
-    }
-
-    fn apply_growing(
-        &mut self,
-        change: &ScoreChange<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        seed: u64,
-    ) {
-        self.apply_to(None, change, author, around, seed);
-    }
-
-    fn apply_beside(
-        &mut self,
-        older: (&mut Self, &dyn Fn(Dot) -> bool),
-        change: &ScoreChange<'_>,
-        author: &Author<'_>,
-        around: (&Incarnations, u64),
-        seed: u64,
-    ) {
-        self.apply_to(Some(older), change, author, around, seed);
+    fn apply_beside(&mut self, older: Older<'_, Self>, change: &ScoreChange<'_>, cx: &ApplyContext<'_>) {
+        self.apply_to(Some(older), change, cx);
     }
 
     fn adds(change: &ScoreChange<'_>) -> bool {
@@ -388,89 +265,6 @@ impl Part for SortedSet {
         }
     }
 
-    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        match self {
-            Self::Few(block) => block.iter().any(|(_, scalar)| scalar.has(test)),
-            Self::Many(many) => many.has(test),
-        }
-    }
-
-    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
-        let mut older = Self::new(seed);
-        self.change_all(|name, scalar| {
-            if scalar.has(is_old) {
-                let old = scalar.split_off(is_old);
-                older.change(name, seed, |known| *known = old);
-            }
-        });
-        older
-    }
-
-    fn join(&mut self, other: Self) {
-        let many = self.many_mut(0);
-        other.iter().for_each(|(name, scalar)| many.change(name, |known| known.join(scalar.into_owned())));
-    }
-
-    fn spread(&mut self, seed: u64) {
-        self.many_mut(seed);
-    }
-
-    fn gather(&mut self) {
-        if let Self::Many(many) = self
-            && let members = many.scalars(0..u32::MAX).map(|(name, scalar)| (name, scalar.into_owned()))
-            && let Some(block) = Block::of(many.table.len(), members)
-        {
-            *self = Self::Few(block);
-        }
-    }
-
-    fn is_empty(&self) -> bool {
-        match self {
-            Self::Few(block) => block.is_empty(),
-            Self::Many(many) => many.table.is_empty(),
-        }
-    }
-
-    fn is_shown(&self) -> bool {
-        match self {
-            Self::Few(block) => !block.is_empty(),
-            Self::Many(many) => many.order.len() > 0,
-        }
-    }
-
-    fn end(&self) -> usize {
-        self.table().map_or(usize::from(!self.is_empty()), Table::end)
-    }
-
-    fn size_at(&self, cell: u32) -> usize {
-        match self {
-            Self::Few(block) if cell == 0 => block.image_size(),
-            Self::Few(_) => 0,
-            Self::Many(many) => many.size_at(cell),
-        }
-    }
-
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
-        match self {
-            Self::Few(_) => {
-                let members = self.iter().filter(|_| cells.contains(&0));
-                members.map(|(name, scalar)| (Bytes::new(name), scalar)).collect()
-            }
-            Self::Many(many) => {
-                many.scalars(cells).map(|(name, scalar)| (Bytes::new(name), scalar)).collect()
-            }
-        }
-    }
-
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        let many = self.many_mut(0);
-        for (member, scalar) in snapshot {
-            let mut scalar = scalar.into_owned();
-            scalar.rename(name);
-            many.change(member, |known| *known = scalar);
-        }
-    }
-
     fn encoding(&self, _: &Incarnations) -> &'static str {
         if self.is_small() { "listpack" } else { "skiplist" }
     }
@@ -481,11 +275,8 @@ impl Part for SortedSet {
 
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String {
-        let mut members: Vec<_> =
-            self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(incarnations))).collect();
-        members.sort_unstable();
         let order: Vec<_> = self.range(0..usize::MAX).collect();
         assert!(order.is_sorted_by(|one, next| one.1 < next.1 || one.1 == next.1 && one.0 < next.0));
-        format!("{order:?} {members:?}")
+        format!("{order:?} {}", self.dump_scalars(incarnations))
     }
 }

@@ -1,0 +1,75 @@
+//! The interface through which keys expire, are written to snapshots, and are merged, whatever their data type is.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::lazy_free::LARGE;
+use crate::causal::{Dot, Incarnations, Sides};
+
+/// Entries in numbered cells, each with the changes that wrote it. New hash tables depend on the argument `seed`.
+pub(crate) trait Container {
+    /// Entries in a snapshot of the store. Their encoding never changes.
+    type Image<'a>: Serialize + Deserialize<'a>
+    where
+        Self: Sized;
+
+    /// Creates an empty container.
+    fn new(seed: u64) -> Self
+    where
+        Self: Sized;
+
+    /// Returns true if there is neither a value nor metadata. The container is then dropped.
+    fn is_empty(&self) -> bool;
+
+    /// Returns true if there is a value for readers.
+    fn is_shown(&self) -> bool {
+        !self.is_empty()
+    }
+
+    /// Returns true if removing the entries one by one would take long.
+    fn is_large(&self) -> bool {
+        self.end() >= LARGE
+    }
+
+    /// Returns true if `test` is true for one of the changes that wrote the content.
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool;
+
+    /// Takes the content out that is old: an expiry hides it, but not the rest.
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self
+    where
+        Self: Sized;
+
+    /// Adds content that was split off. Some of it may be known already. The other entries keep their cells.
+    fn join(&mut self, other: Self)
+    where
+        Self: Sized;
+
+    /// Adds the changes of another store, which has `other` under the same key.
+    fn merge(&mut self, other: &Self, sides: &Sides, incarnations: &Incarnations, seed: u64)
+    where
+        Self: Sized;
+
+    /// Takes a form that can hold any content. This comes before [`Self::join`] and [`Self::restore`].
+    fn spread(&mut self, _seed: u64) {}
+
+    /// Takes the form that needs the least memory. Entries can get other cells, so this must not happen while a snapshot is made.
+    fn gather(&mut self) {}
+
+    /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes, so an entry keeps
+    /// its cell as long as it exists.
+    fn end(&self) -> usize;
+
+    /// Returns the approximate size of a cell in a snapshot, in bytes.
+    fn size_at(&self, cell: u32) -> usize;
+
+    /// Returns the entries in a range of cells, for a snapshot.
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_>
+    where
+        Self: Sized;
+
+    /// Adds entries of a snapshot. `name` converts their dots into those of this store.
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot)
+    where
+        Self: Sized;
+}

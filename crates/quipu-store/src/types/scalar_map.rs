@@ -1,0 +1,225 @@
+//! A map from names to [scalars](Scalar): the fields of a hash, or the members of a sorted set.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde_bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::string::Scalar;
+use crate::causal::{Dot, Incarnations, Sides};
+use crate::collections::{Block, Container, Either, Table};
+
+/// Scalars by name. A small map is one block, and becomes a table `T` when it grows.
+#[derive(Clone)]
+pub(crate) enum ScalarMap<T> {
+    Few(Block<Scalar>),
+    Many(Box<T>),
+}
+
+/// The large form of a [`ScalarMap`].
+pub(crate) trait ScalarTable {
+    /// The form in which the table stores a scalar.
+    type Entry;
+
+    fn new(seed: u64) -> Self;
+
+    fn table(&self) -> &Table<Self::Entry>;
+
+    /// Returns the number of scalars that have a value.
+    fn len(&self) -> usize;
+
+    fn has_increments(&self) -> bool;
+
+    /// Returns the scalars in a range of cells.
+    fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)>;
+
+    /// Returns true if `test` is true for one of the changes that wrote the scalars.
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        self.scalars(0..u32::MAX).any(|(_, scalar)| scalar.has(test))
+    }
+
+    /// Returns the approximate size of a cell in a snapshot, in bytes.
+    fn size_at(&self, cell: u32) -> usize;
+
+    /// Changes the scalar with a name, which can be new.
+    fn change(&mut self, name: &[u8], change: impl FnOnce(&mut Scalar));
+
+    /// Changes the scalar at a cell, and removes it if it becomes empty.
+    fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar));
+
+    fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
+        for cell in 0..u32::try_from(self.table().end()).unwrap_or(u32::MAX) {
+            let Some((name, _)) = self.table().at(cell) else { continue };
+            let name = SmallVec::<[u8; 64]>::from_slice(name);
+            self.change_at(cell, |scalar| change(&name, scalar));
+        }
+    }
+}
+
+impl<T> Default for ScalarMap<T> {
+    fn default() -> Self {
+        Self::Few(Block::default())
+    }
+}
+
+impl<T: ScalarTable> ScalarMap<T> {
+    /// Returns the table, unless the map is a block.
+    pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
+        if let Self::Many(many) = self { Some(many.table()) } else { None }
+    }
+
+    /// Returns the number of scalars that have a value.
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Few(block) => block.parts().count(),
+            Self::Many(many) => many.len(),
+        }
+    }
+
+    pub(crate) fn has_increments(&self) -> bool {
+        match self {
+            Self::Few(block) => block.entries().any(|entry| entry.form > 1),
+            Self::Many(many) => many.has_increments(),
+        }
+    }
+
+    /// Returns all scalars, also those without a value.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
+        match self {
+            Self::Few(block) => Either::Few(block.iter().map(|(name, scalar)| (name, Cow::Owned(scalar)))),
+            Self::Many(many) => Either::Many(many.scalars(0..u32::MAX)),
+        }
+    }
+
+    /// Changes the scalar with a name, which can be new. A new table depends on `seed`.
+    pub(crate) fn change(&mut self, name: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
+        match self {
+            Self::Few(block) => {
+                if let Err(scalar) = block.change(name, change) {
+                    self.many_mut(seed).change(name, |known| *known = scalar);
+                }
+            }
+            Self::Many(many) => many.change(name, change),
+        }
+    }
+
+    pub(super) fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar)) {
+        match self {
+            Self::Few(block) => block.change_all(change),
+            Self::Many(many) => many.change_all(change),
+        }
+    }
+
+    /// Returns the table. A block is converted first.
+    fn many_mut(&mut self, seed: u64) -> &mut T {
+        if let Self::Few(block) = self {
+            let mut many = T::new(seed);
+            block.iter().for_each(|(name, scalar)| many.change(name, |known| *known = scalar));
+            *self = Self::Many(Box::new(many));
+        }
+        let Self::Many(many) = self else { unreachable!("the table was just made") };
+        many
+    }
+
+    #[cfg(test)]
+    pub(super) fn dump_scalars(&self, incarnations: &Incarnations) -> String {
+        let scalars = self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(incarnations)));
+        format!("{:?}", super::sorted(scalars))
+    }
+}
+
+impl<T: ScalarTable> Container for ScalarMap<T> {
+    type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
+
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
+    fn is_empty(&self) -> bool {
+        match self {
+            Self::Few(block) => block.is_empty(),
+            Self::Many(many) => many.table().is_empty(),
+        }
+    }
+
+    fn is_shown(&self) -> bool {
+        if let Self::Many(many) = self { many.len() > 0 } else { !self.is_empty() }
+    }
+
+    fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
+        match self {
+            Self::Few(block) => block.iter().any(|(_, scalar)| scalar.has(test)),
+            Self::Many(many) => many.has(test),
+        }
+    }
+
+    fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
+        let mut older = Self::default();
+        self.change_all(|name, scalar| {
+            if scalar.has(is_old) {
+                older.change(name, seed, |known| *known = scalar.split_off(is_old));
+            }
+        });
+        older
+    }
+
+    fn join(&mut self, other: Self) {
+        let many = self.many_mut(0);
+        other.iter().for_each(|(name, scalar)| many.change(name, |known| known.join(scalar.into_owned())));
+    }
+
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+        let ours = std::mem::take(self);
+        let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
+        for (side, map) in [&ours, other].into_iter().enumerate() {
+            map.iter().for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
+        }
+        let many = self.many_mut(seed);
+        let merged = pairs.iter().map(|(name, [ours, theirs])| (name, ours.merged(theirs, sides)));
+        for (name, scalar) in merged.filter(|(_, scalar)| !scalar.is_empty()) {
+            many.change(name, |known| *known = scalar);
+        }
+        self.gather();
+    }
+
+    fn spread(&mut self, seed: u64) {
+        self.many_mut(seed);
+    }
+
+    fn gather(&mut self) {
+        let scalars = self.iter().map(|(name, scalar)| (name, scalar.into_owned()));
+        if let Some(block) = self.table().and_then(|table| Block::of(table.len(), scalars)) {
+            *self = Self::Few(block);
+        }
+    }
+
+    fn end(&self) -> usize {
+        self.table().map_or(usize::from(!self.is_empty()), Table::end)
+    }
+
+    fn size_at(&self, cell: u32) -> usize {
+        match self {
+            Self::Few(block) if cell == 0 => block.image_size(),
+            Self::Few(_) => 0,
+            Self::Many(many) => many.size_at(cell),
+        }
+    }
+
+    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+        let entry = |(name, scalar)| (Bytes::new(name), scalar);
+        match self {
+            Self::Few(_) => self.iter().filter(|_| cells.contains(&0)).map(entry).collect(),
+            Self::Many(many) => many.scalars(cells).map(entry).collect(),
+        }
+    }
+
+    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+        let many = self.many_mut(0);
+        for (key, mut scalar) in snapshot {
+            scalar.to_mut().rename(name);
+            many.change(key, |known| *known = scalar.into_owned());
+        }
+    }
+}
