@@ -146,7 +146,9 @@ impl Host {
     }
 
     pub(crate) fn receive(&mut self, from: &str, messages: &[Vec<u8>]) {
-        messages.iter().for_each(|message| _ = self.step(Input::Received(from.into(), message)));
+        for message in messages {
+            self.step(Input::Received(from.into(), message));
+        }
     }
 
     /// Ticks, and delivers what the site then sends to another one. Returns these messages.

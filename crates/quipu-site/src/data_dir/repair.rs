@@ -59,7 +59,7 @@ pub fn repair<F: Files>(
     let name = name.map(str::to_owned).or(known).ok_or_else(|| OpenError::Missing("site".to_owned()))?;
     let found = Manifest::found(from).map_err(failed)?;
     let must = Manifest::read(from).unwrap_or_default();
-    let mut repair = Repair { from, must: &must, done: Repaired::default() };
+    let mut repair = Repair { from, to, found: &found, must: &must, done: Repaired::default() };
     repair.done.lacks_manifest = must == Manifest::default();
     let missing = must.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
     let missing = missing.map(|segment| Lost { file: file_name("log", *segment), from: 0, until: 0 });
@@ -67,8 +67,8 @@ pub fn repair<F: Files>(
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
     repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
-        None => repair.mend(to, &found, &mut progress).map_err(failed)?,
-        Some(me) => repair.go_on_alone(to, &found, me, &mut progress).map_err(failed)?,
+        None => repair.mend(&mut progress).map_err(failed)?,
+        Some(me) => repair.go_on_alone(me, &mut progress).map_err(failed)?,
     }
     write_name(to, &name).map_err(failed)?;
     Ok(repair.done)
@@ -76,6 +76,9 @@ pub fn repair<F: Files>(
 
 struct Repair<'a, F> {
     from: &'a F,
+    to: &'a F,
+    /// The files that are there.
+    found: &'a Manifest,
     /// The files that must be there.
     must: &'a Manifest,
     done: Repaired,
@@ -83,7 +86,8 @@ struct Repair<'a, F> {
 
 impl<F: Files> Repair<'_, F> {
     /// Copies all valid records. Positions in the new WAL begin at 0.
-    fn mend(&mut self, to: &F, found: &Manifest, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+    fn mend(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+        let Self { to, found, .. } = *self;
         let mut keeper = Keeper::new(to.clone(), None);
         let snapshot = found.snapshot.filter(|snapshot| {
             progress(&file_name("copy", *snapshot));
@@ -121,13 +125,8 @@ impl<F: Files> Repair<'_, F> {
     }
 
     /// Applies all valid records, and skips what is lost.
-    fn go_on_alone(
-        &mut self,
-        to: &F,
-        found: &Manifest,
-        me: ReplicaId,
-        progress: &mut impl FnMut(&str),
-    ) -> io::Result<()> {
+    fn go_on_alone(&mut self, me: ReplicaId, progress: &mut impl FnMut(&str)) -> io::Result<()> {
+        let Self { to, found, .. } = *self;
         let seed = me.incarnation;
         let mut store = None;
         if let Some(snapshot) = found.snapshot {

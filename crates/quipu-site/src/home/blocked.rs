@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_crdt::ReplicaId;
 use quipu_store::{Store, Wanted, ordered, with_places};
 use serde_bytes::ByteBuf;
 
-use super::RequestId;
+use super::ReplyTo;
 use super::escrow::Escrow;
 use crate::protocol::Task;
 
@@ -17,7 +18,8 @@ pub(crate) struct Blocked {
     last: u64,
     /// The clients by ticket.
     clients: BTreeMap<u64, BlockedClient>,
-    tickets: BTreeMap<RequestId, u64>,
+    /// The tickets by the incarnation and number of the request.
+    tickets: BTreeMap<(ReplicaId, u64), u64>,
     /// The tickets by the stored name of each key that the clients wait for, and by what they want of it. A change of a key
     /// then costs the same however many clients it leaves waiting.
     keys: BTreeMap<Vec<u8>, BTreeMap<Wanted, BTreeSet<u64>>>,
@@ -26,9 +28,7 @@ pub(crate) struct Blocked {
 }
 
 pub(super) struct BlockedClient {
-    pub(super) id: RequestId,
-    /// The asking incarnation has the results of all its requests before this serial number.
-    pub(super) before: u64,
+    pub(super) to: ReplyTo,
     pub(super) task: Task,
     /// The stored names of the keys, each with what the client wants of it.
     wanted: Vec<(Vec<u8>, Wanted)>,
@@ -36,15 +36,8 @@ pub(super) struct BlockedClient {
 
 impl Blocked {
     /// Adds a client, unless it is there.
-    pub(super) fn add(
-        &mut self,
-        id: RequestId,
-        before: u64,
-        mut task: Task,
-        escrow: &mut Escrow,
-        store: &mut Store,
-    ) {
-        let Some(command) = task.waits().filter(|_| !self.has(id)) else { return };
+    pub(super) fn add(&mut self, to: ReplyTo, mut task: Task, escrow: &mut Escrow, store: &mut Store) {
+        let Some(command) = task.waits().filter(|_| !self.has(to.id())) else { return };
         let Ok(database) = store.database(task.database) else { return };
         if let Some(args) = with_places(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
@@ -52,11 +45,11 @@ impl Blocked {
         }
         let wanted = Wanted::of(store, database, command, &task.arguments());
         self.last += 1;
-        self.insert(self.last, BlockedClient { id, before, task, wanted }, escrow, store);
+        self.insert(self.last, BlockedClient { to, task, wanted }, escrow, store);
     }
 
     /// Removes the client of a request, if it is there.
-    pub(super) fn remove(&mut self, id: RequestId, store: &mut Store) {
+    pub(super) fn remove(&mut self, id: (ReplicaId, u64), store: &mut Store) {
         if let Some(ticket) = self.tickets.get(&id) {
             self.take(*ticket, store);
         }
@@ -72,7 +65,7 @@ impl Blocked {
 
     pub(super) fn take(&mut self, ticket: u64, store: &mut Store) -> Option<BlockedClient> {
         let client = self.clients.remove(&ticket)?;
-        self.tickets.remove(&client.id);
+        self.tickets.remove(&client.to.id());
         for (name, wanted) in &client.wanted {
             store.watches.end_wait(name);
             let Some(kinds) = self.keys.get_mut(name) else { continue };
@@ -122,7 +115,7 @@ impl Blocked {
         self.last
     }
 
-    pub(super) fn has(&self, id: RequestId) -> bool {
+    pub(super) fn has(&self, id: (ReplicaId, u64)) -> bool {
         self.tickets.contains_key(&id)
     }
 
@@ -159,7 +152,7 @@ impl Blocked {
             store.watches.await_key(name);
             self.keys.entry(name.clone()).or_default().entry(wanted.clone()).or_default().insert(ticket);
         }
-        self.tickets.insert(client.id, ticket);
+        self.tickets.insert(client.to.id(), ticket);
         self.clients.insert(ticket, client);
     }
 }

@@ -170,7 +170,7 @@ fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> 
     let command = CommandSpec::find(args).filter(|_| !taken.is_empty())?;
     let undo = command.undo(&args[1..])?;
     // The reply names the key if the call can have several.
-    let key = if command.key_range != KeyRange::FIRST { taken.remove(0) } else { args[1].to_vec() };
+    let key = if command.key_range == KeyRange::FIRST { args[1].to_vec() } else { taken.remove(0) };
     // What was taken last comes first, and a score before its member.
     taken.reverse();
     Some([vec![undo.as_bytes().to_vec(), key], taken].concat())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quipu_crdt::{ReplicaId, VersionVector};
 use quipu_store::Store;
 
-use super::RequestId;
+use super::ReplyTo;
 use crate::protocol::Task;
 
 /// The requests and results of one site.
@@ -34,8 +34,7 @@ pub(super) struct Received {
     pub(super) version: Arc<VersionVector>,
     /// The position before which it had this site's WAL.
     pub(super) known: u64,
-    /// The asking incarnation has the results of all its requests before this serial number.
-    pub(super) before: u64,
+    pub(super) to: ReplyTo,
     pub(super) task: Task,
 }
 
@@ -45,7 +44,8 @@ impl Inbox {
         self.incarnation.replace(incarnation) != Some(incarnation)
     }
 
-    pub(super) fn add(&mut self, serial: u64, request: Received) {
+    pub(super) fn add(&mut self, request: Received) {
+        let serial = request.to.number;
         if let Some(earlier) = self.requests.get_mut(&serial) {
             // A repeated request needs no more than the first one.
             if !earlier.task.commands.is_empty() {
@@ -60,13 +60,13 @@ impl Inbox {
     }
 
     /// Takes the oldest request, if the store has its version.
-    pub(super) fn pop(&mut self, store: &Store) -> Option<(RequestId, Received)> {
+    pub(super) fn pop(&mut self, store: &Store) -> Option<Received> {
         let can_run =
             |serial: &mut u64| self.requests.get(serial).is_some_and(|next| store.knows(&next.version));
         let serial = self.order.pop_front_if(can_run)?;
         let request = self.requests.remove(&serial)?;
         self.bytes -= request.task.size();
-        Some(((self.incarnation?, serial), request))
+        Some(request)
     }
 
     /// Drops the requests. Their site sends them again.

@@ -54,8 +54,25 @@ use watch::Positions;
 /// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
 const MAX_REQUEST: usize = 1000 << 20;
 
-/// The incarnation that has made a request, and the request's number: the serial number, if the incarnation is another site's.
-type RequestId = (ReplicaId, u64);
+/// The request to which a reply belongs.
+#[derive(Clone, Copy)]
+struct ReplyTo {
+    incarnation: ReplicaId,
+    /// The number of the request: the serial number, if the incarnation is another site's.
+    number: u64,
+    /// Another site's incarnation has the results of all its requests before this serial number.
+    before: u64,
+}
+
+impl ReplyTo {
+    fn own(number: u64, store: &Store) -> Self {
+        Self { incarnation: store.id(), number, before: 0 }
+    }
+
+    const fn id(self) -> (ReplicaId, u64) {
+        (self.incarnation, self.number)
+    }
+}
 
 /// The limits of requests and their results, in bytes. The last one may exceed them.
 struct Limits {
@@ -137,7 +154,7 @@ impl Homes {
         }
         let number = self.requests.open(task.clone(), store, replica, now);
         if runs_here {
-            self.blocked.add((store.id(), number), 0, task, &mut self.escrow, store);
+            self.blocked.add(ReplyTo::own(number, store), task, &mut self.escrow, store);
         }
         Err(number)
     }
@@ -195,13 +212,13 @@ impl Homes {
             // The request before can have moved the home.
             self.follow_moves(cx);
             let Some((number, task)) = self.requests.next_own(cx.store) else { return };
-            let id = (cx.store.id(), number);
+            let to = ReplyTo::own(number, cx.store);
             match task {
-                None => self.reply(id, 0, Vec::new(), cx),
-                Some(_) if self.blocked.has(id) => {}
+                None => self.reply(to, Vec::new(), cx),
+                Some(_) if self.blocked.has(to.id()) => {}
                 Some(mut task) => {
                     watch::check_expiry(&mut task, cx.store);
-                    self.run_or_block(id, 0, task, peers, cx);
+                    self.run_or_block(to, task, peers, cx);
                 }
             }
         }

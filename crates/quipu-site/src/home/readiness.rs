@@ -10,13 +10,13 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::{NodeName, ReplicaId, VersionVector};
+use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{CommandSpec, Database, Forced, Store, ordered};
 
 use super::routing::{self, Place, SEVERAL};
 use crate::protocol::{MAX_CLOCK_SKEW, Now};
 use crate::replica::{Replica, members};
-use crate::replication::{Peer, Peers};
+use crate::replication::{Heartbeat, Peer, Peers};
 
 /// Time for which a home waits for a link, in milliseconds.
 const LINK_TIMEOUT: u64 = 2000;
@@ -102,19 +102,13 @@ impl Readiness {
     }
 
     /// Notes the version in a site's heartbeat.
-    pub(crate) fn note_heartbeat(
-        &mut self,
-        name: NodeName,
-        incarnation: ReplicaId,
-        version: &VersionVector,
-        store: &Store,
-    ) {
-        let missing = || version.iter().filter(|change| !store.knows_change(*change));
+    pub(crate) fn note_heartbeat(&mut self, name: NodeName, heartbeat: &Heartbeat, store: &Store) {
+        let missing = || heartbeat.version.iter().filter(|change| !store.knows_change(*change));
         let has_lost = missing().any(|(author, _)| author.node == store.id().node);
-        let is_first = self.awaited.get(&name).is_none_or(|(known, _)| *known != incarnation);
+        let is_first = self.awaited.get(&name).is_none_or(|(known, _)| *known != heartbeat.incarnation);
         // The target stays, or a site that keeps writing would always be ahead.
         if is_first || has_lost && !self.has_lost_to(name, store) {
-            self.awaited.insert(name, (incarnation, missing().collect()));
+            self.awaited.insert(name, (heartbeat.incarnation, missing().collect()));
         }
         self.is_ready &= !has_lost;
     }

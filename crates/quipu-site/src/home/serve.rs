@@ -11,7 +11,7 @@ use super::executor::{error, is_null};
 use super::inbox::{Inbox, Received};
 use super::routing::{home_of, is_elsewhere};
 use super::watch::large_keys;
-use super::{Homes, RequestId};
+use super::{Homes, ReplyTo};
 use crate::protocol::Task;
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
@@ -23,7 +23,8 @@ impl Homes {
     /// Receives requests of another site, which had this version and the results before the serial number `before`.
     pub(crate) fn receive(
         &mut self,
-        (incarnation, before): (ReplicaId, u64),
+        incarnation: ReplicaId,
+        before: u64,
         version: VersionVector,
         requests: Vec<(u64, Task)>,
         peers: &Peers,
@@ -36,10 +37,11 @@ impl Homes {
         let version = Arc::new(version);
         let known = peers.get(name).map_or(0, Peer::known);
         let inbox = self.inboxes.entry(name).or_default();
-        for (serial, task) in requests {
+        for (number, task) in requests {
+            let to = ReplyTo { incarnation, number, before };
             // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
-                inbox.add(serial, Received { version: Arc::clone(&version), known, before, task });
+                inbox.add(Received { version: Arc::clone(&version), known, to, task });
             }
         }
     }
@@ -86,7 +88,7 @@ impl Homes {
                 let verdict = self.escrow.judge(&stock, &buyers, self.blocked.newest(), peers, cx);
                 for (ticket, refusal) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
-                        self.reply(buyer.id, buyer.before, error(&refusal), cx);
+                        self.reply(buyer.to, error(&refusal), cx);
                     }
                 }
                 if verdict.can_sell {
@@ -107,35 +109,23 @@ impl Homes {
 
     /// Forgets the requests and the blocked clients of a site.
     pub(super) fn forget_received(&mut self, name: NodeName, store: &mut Store) {
-        self.blocked.remove_if(store, |client, _| client.id.0.node == name);
+        self.blocked.remove_if(store, |client, _| client.to.incarnation.node == name);
         self.inboxes.entry(name).and_modify(Inbox::clear);
     }
 
     /// Executes a task and replies, unless its client has to wait for an element.
-    pub(super) fn run_or_block(
-        &mut self,
-        id: RequestId,
-        before: u64,
-        task: Task,
-        peers: &Peers,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(super) fn run_or_block(&mut self, to: ReplyTo, task: Task, peers: &Peers, cx: &mut Cx<'_>) {
         let reply = self.run(&task, peers, cx);
         if task.waits().is_some() && is_null(&reply) {
-            self.blocked.add(id, before, task, &mut self.escrow, cx.store);
+            self.blocked.add(to, task, &mut self.escrow, cx.store);
         } else {
-            self.reply(id, before, reply, cx);
+            self.reply(to, reply, cx);
         }
     }
 
     /// Replies to a request. For a client of another site, the reply becomes a change, which is committed later.
-    pub(super) fn reply(
-        &mut self,
-        (incarnation, number): RequestId,
-        before: u64,
-        reply: Vec<u8>,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(super) fn reply(&mut self, to: ReplyTo, reply: Vec<u8>, cx: &mut Cx<'_>) {
+        let ReplyTo { incarnation, number, before } = to;
         if incarnation == cx.store.id() {
             return self.requests.end_own(number, reply, &mut self.blocked, cx);
         }
@@ -161,9 +151,9 @@ impl Homes {
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides(cx)
                 && !self.is_congested(name, peers)
-                && let Some((id, request)) = self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store))
+                && let Some(request) = self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store))
             {
-                self.serve_request(id, request, peers, cx);
+                self.serve_request(request, peers, cx);
                 // The request can have added elements.
                 self.serve_ready_keys(peers, cx);
             }
@@ -171,26 +161,26 @@ impl Homes {
         self.commit_results(cx);
     }
 
-    fn serve_request(&mut self, id: RequestId, request: Received, peers: &Peers, cx: &mut Cx<'_>) {
-        let Received { version, known, before, mut task } = request;
+    fn serve_request(&mut self, request: Received, peers: &Peers, cx: &mut Cx<'_>) {
+        let Received { version, known, to, mut task } = request;
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only that site can say that there is no result.
-            let has_key = peers.get(id.0.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+            let has_key = peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
-            !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(id)
+            !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(to.id())
         };
-        if !is_for_us || cx.store.answers.is_answered(id.0, id.1) {
+        if !is_for_us || cx.store.answers.is_answered(to.incarnation, to.number) {
             return;
         }
-        self.blocked.remove(id, cx.store);
+        self.blocked.remove(to.id(), cx.store);
         if large_keys(&task).next().is_some() {
             // The comparison reads the latest changes from the WAL.
             self.commit_results(cx);
             cx.commit();
             self.positions.check(&mut task, &version, known, cx);
         }
-        self.run_or_block(id, before, task, peers, cx);
+        self.run_or_block(to, task, peers, cx);
     }
 
     /// Serves the blocked clients for whom there are elements now. The caller commits the results.
@@ -237,20 +227,20 @@ impl Homes {
 
     /// Executes the command of a client that has waited, or replies with the error `lost`.
     fn serve_client(&mut self, client: BlockedClient, lost: Option<&str>, peers: &Peers, cx: &mut Cx<'_>) {
-        let BlockedClient { id, before, task, .. } = client;
-        let is_remote = id.0 != cx.store.id();
+        let BlockedClient { to, task, .. } = client;
+        let is_remote = to.incarnation != cx.store.id();
         if is_elsewhere(&task, cx.store, cx.replica)
-            || is_remote && (self.is_closed || cx.store.answers.is_answered(id.0, id.1))
+            || is_remote && (self.is_closed || cx.store.answers.is_answered(to.incarnation, to.number))
         {
             return;
         }
-        if is_remote && lost.is_none() && self.is_congested(id.0.node, peers) {
+        if is_remote && lost.is_none() && self.is_congested(to.incarnation.node, peers) {
             // The task is a received request again, and runs once its site is no longer congested.
-            let request = Received { version: Arc::default(), known: 0, before, task };
-            return self.inboxes.entry(id.0.node).or_default().add(id.1, request);
+            let request = Received { version: Arc::default(), known: 0, to, task };
+            return self.inboxes.entry(to.incarnation.node).or_default().add(request);
         }
         let reply = lost.map_or_else(|| self.run(&task, peers, cx), error);
-        self.reply(id, before, reply, cx);
+        self.reply(to, reply, cx);
     }
 
     /// Returns true if a site has to confirm results before it gets more.

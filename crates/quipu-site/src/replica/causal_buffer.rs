@@ -36,9 +36,7 @@ impl CausalBuffer {
         let mut tried = 0;
         while tried < learned.len() {
             tried = learned.len();
-            for frames in self.early.values_mut() {
-                apply_first(store, frames, learned, &mut self.stuck);
-            }
+            self.apply_firsts(store, learned);
         }
         self.early.retain(|_, frames| !frames.is_empty());
     }
@@ -47,9 +45,7 @@ impl CausalBuffer {
     pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
-        for frames in self.early.values_mut() {
-            apply_first(store, frames, &mut learned, &mut self.stuck);
-        }
+        self.apply_firsts(store, &mut learned);
         self.unblock(store, &mut learned);
         learned
     }
@@ -94,20 +90,17 @@ impl CausalBuffer {
     pub fn is_empty(&self) -> bool {
         self.early.is_empty()
     }
-}
 
-/// Applies the waiting frames of one author up to the first that is still too early.
-fn apply_first(
-    store: &mut Store,
-    frames: &mut BTreeMap<u64, Frame>,
-    learned: &mut Vec<Frame>,
-    stuck: &mut Option<ReplicaId>,
-) {
-    while let Some((first, frame)) = frames.pop_first() {
-        // A waiting frame with damaged changes is dropped. It is sent again.
-        if let Ok(Some(early)) = apply(store, frame, learned, stuck) {
-            frames.insert(first, early);
-            return;
+    /// Applies the waiting frames of each author up to the first that is still too early.
+    fn apply_firsts(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
+        for frames in self.early.values_mut() {
+            while let Some((first, frame)) = frames.pop_first() {
+                // A waiting frame with damaged changes is dropped. It is sent again.
+                if let Ok(Some(early)) = apply(store, frame, learned, &mut self.stuck) {
+                    frames.insert(first, early);
+                    break;
+                }
+            }
         }
     }
 }

@@ -185,17 +185,17 @@ impl Site {
                 let version = decode(version)?;
                 // An earlier incarnation has no clients any more.
                 if peers.get(name).is_some_and(|peer| peer.writes_as(incarnation)) {
-                    homes.receive((incarnation, before), version, requests, peers, cx.store);
+                    homes.receive(incarnation, before, version, requests, peers, cx.store);
                 }
             }
             Message::EscrowRequest { stock, number, needed, more } => {
                 homes.receive_demand(name, stock, Demand { number, needed, more }, cx);
             }
             Message::EscrowGrant { stock, number, version } => {
-                homes.escrow.note_grant(name, stock, number, decode(version)?)
+                homes.escrow.note_grant(name, stock, number, decode(version)?);
             }
             Message::SnapshotHead(head) => {
-                snapshots.receive_head(name, head, peers, cx).map_err(Reason::damaged)?
+                snapshots.receive_head(name, head, peers, cx).map_err(Reason::damaged)?;
             }
             Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk).map_err(Reason::damaged)?,
             Message::SnapshotEnd(version) => snapshots.receive_end(name, decode(version)?, peers, cx)?,
@@ -218,7 +218,7 @@ impl Site {
             let trust = Trust::Unconfirmed;
             self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
         }
-        self.homes.readiness.note_heartbeat(name, heartbeat.incarnation, &heartbeat.version, &self.store);
+        self.homes.readiness.note_heartbeat(name, &heartbeat, &self.store);
         let cx = &mut Cx { store: &mut self.store, replica: &mut self.replica, wal, now, out };
         self.peers.receive_heartbeat(name, heartbeat, cx);
     }

@@ -179,7 +179,7 @@ impl World {
         let is_trim = matches!(ask, EngineRequest::Trim(_));
         match &ask {
             EngineRequest::Save(SnapshotStep::End(position)) => {
-                self.trace(|| format!("s{at} has copied up to {position}"))
+                self.trace(|| format!("s{at} has saved a snapshot up to {position}"));
             }
             EngineRequest::Trim(position) => {
                 self.trace(|| format!("s{at} removes what the shared log has before {position}"));

@@ -254,7 +254,7 @@ impl World {
         self.history.0.retain(|one| one.incarnation != incarnation || one.frame.is_some());
     }
 
-    /// Does the same and returns the new frames.
+    /// Appends the changes since the last commit to the WAL, and returns the new frames.
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
         let Place { directory, site, .. } = &mut self.places[at];

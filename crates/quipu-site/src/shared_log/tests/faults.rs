@@ -75,7 +75,7 @@ impl World {
         for effect in self.nodes[at].site.at(self.now).step_and_save(input) {
             match effect {
                 Effect::SharedLog(EngineRequest::Begin) => {
-                    self.nodes[at].requests = [EngineRequest::Begin].into()
+                    self.nodes[at].requests = [EngineRequest::Begin].into();
                 }
                 Effect::SharedLog(request) => self.nodes[at].requests.push_back(request),
                 Effect::LinkState(_, text) => self.nodes[at].state = text.into_owned(),
