@@ -233,7 +233,8 @@ impl StoreNode {
 
 /// Creates the site from the frames of its earlier incarnations.
 fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -> Site {
-    let (mut store, mut waiting) = (Store::new(me, seed), CausalBuffer::default());
+    let mut store = Store::new(me, seed);
+    let mut waiting = CausalBuffer::default();
     for record in recovered {
         // Ignore damaged records. Peers may still have their content.
         if let Ok(frame) = Frame::from_bytes(record.0)

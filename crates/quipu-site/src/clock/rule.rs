@@ -100,10 +100,12 @@ impl Rule {
         self.anchor += (self.host - self.anchor).clamp(-slew, slew);
         let before = std::mem::replace(&mut self.host, offset(now.wall, now.steady));
         self.steady = now.steady;
-        let (step, sum) = ((self.host - before).abs(), (self.host - self.anchor).abs());
+        let step = (self.host - before).abs();
+        let sum = (self.host - self.anchor).abs();
         if step.max(sum) > MAX_SKEW {
             self.kept.get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
-            (self.jumped, self.anchor) = (Some(now.steady), self.host);
+            self.jumped = Some(now.steady);
+            self.anchor = self.host;
             return true;
         }
         step > MAX_DRIFT
@@ -115,7 +117,8 @@ impl Rule {
         let limit = if self.kept.is_some() { MAX_SKEW / 2 } else { MAX_SKEW };
         let is_undone = self.jumped.is_some() && (self.host - self.offset()).abs() <= limit;
         if is_undone || self.is_corrected(limit) {
-            (self.jumped, self.kept) = (None, None);
+            self.jumped = None;
+            self.kept = None;
         }
         let winner = self.winner(limit);
         if self.jumped.is_none() && winner.distance(Span::exact(self.host)) <= limit {

@@ -28,7 +28,8 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
 
 fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
     let name = read_name(from).map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
-    let (must, found) = (Manifest::read(from)?, Manifest::found(from)?);
+    let must = Manifest::read(from)?;
+    let found = Manifest::found(from)?;
     // The site may have begun a new file since it has written the list.
     let segments = found
         .segments
@@ -41,8 +42,10 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
     // The snapshot needs the WAL up to its end, so that comes later.
     for name in snapshot.into_iter().chain(manifest.segments.iter().map(|segment| file_name("log", *segment)))
     {
-        let (source, target) = (from.open(&name)?, to.create(&name)?);
-        let (mut at, mut part) = (0, vec![0; 16 * PART]);
+        let source = from.open(&name)?;
+        let target = to.create(&name)?;
+        let mut at = 0;
+        let mut part = vec![0; 16 * PART];
         loop {
             let read = source.read(at, &mut part)?;
             if read == 0 {

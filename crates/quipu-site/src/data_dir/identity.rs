@@ -21,7 +21,8 @@ struct Identity {
 }
 
 /// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number `new`, and is
-/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the directories that it is a copy of, because they are not used any more.
+/// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the directories that it is a copy of,
+/// because they are not used any more.
 ///
 /// # Errors
 /// An error of the disk.

@@ -1,4 +1,4 @@
-//! Everything in the directory but the WAL: snapshots, the list of files, and the removal of old ones.
+//! Everything in the directory but the WAL: snapshots, the manifest, and the removal of old ones.
 
 use std::io;
 
@@ -82,7 +82,8 @@ impl<F: Files> Keeper<F> {
     }
 
     fn give_up(&mut self, error: io::Error) {
-        (self.snapshot, self.error) = (None, Some(error));
+        self.snapshot = None;
+        self.error = Some(error);
         // The next snapshot replaces it.
         let _ = self.files.remove(UNFINISHED);
     }

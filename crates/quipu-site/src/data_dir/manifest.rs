@@ -1,4 +1,4 @@
-//! The names of the files, and the file `folder`, which says what must be there.
+//! The names of the files, and the manifest: the file `folder`, which says what must be there.
 
 use std::fmt::Write as _;
 use std::io;

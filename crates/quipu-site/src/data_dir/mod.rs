@@ -99,7 +99,8 @@ fn distance(from: u64, to: u64) -> usize {
 
 /// Reads a file from a position to its end.
 fn read_from(file: &impl File, mut at: u64) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut length) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut length = 0;
     loop {
         bytes.resize(length + PART.max(length), 0);
         let read = file.read(at, &mut bytes[length..])?;

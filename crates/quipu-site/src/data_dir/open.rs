@@ -166,7 +166,8 @@ fn is_damaged<F: Files>(_: &F, bytes: &[u8], good: usize) -> bool {
 fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Result<Store, OpenError> {
     let failed = |error| OpenError::File(name.to_owned(), error);
     let file = files.open(name).map_err(failed)?;
-    let (mut store, mut at): (Option<Store>, u64) = (None, 0);
+    let mut store: Option<Store> = None;
+    let mut at = 0;
     loop {
         let bytes = read_record(&file, at).map_err(failed)?;
         let damaged = || OpenError::Damaged(name.to_owned(), at);

@@ -35,7 +35,8 @@ pub fn append_record(records: &mut Vec<u8>, bytes: &[u8]) {
 /// Returns the valid records at the beginning of a file, and the position after them. An empty record is invalid: zeros,
 /// which a power cut can leave, would look like many of them.
 pub fn records(bytes: &[u8]) -> (Vec<&[u8]>, usize) {
-    let (mut records, mut at) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut at = 0;
     while let Some(record) = first(&bytes[at..]) {
         records.push(record);
         at += HEAD + record.len();

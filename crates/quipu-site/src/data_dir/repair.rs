@@ -97,7 +97,9 @@ impl<F: Files> Repair<'_, F> {
             self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
-        let (mut end, mut last_snapshot, mut segments) = (0, None, Vec::new());
+        let mut end = 0;
+        let mut last_snapshot = None;
+        let mut segments = Vec::new();
         for (index, base) in found.segments.iter().enumerate() {
             let name = file_name("log", *base);
             progress(&name);
@@ -173,7 +175,8 @@ impl<F: Files> Repair<'_, F> {
     fn read_snapshot(&mut self, position: u64, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         let name = file_name("copy", position);
         let file = self.from.open(&name)?;
-        let (mut at, mut is_whole) = (0, true);
+        let mut at = 0;
+        let mut is_whole = true;
         loop {
             let bytes = read_record(&file, at)?;
             let next = at + bytes.len() as u64;
@@ -246,7 +249,8 @@ struct Salvaged {
 }
 
 fn salvage(bytes: &[u8]) -> Salvaged {
-    let (mut found, mut at) = (Salvaged::default(), 0);
+    let mut found = Salvaged::default();
+    let mut at = 0;
     while at < bytes.len() {
         let (valid, length) = records(&bytes[at..]);
         let mut position = at as u64;

@@ -125,7 +125,8 @@ impl<F: Files> WalWriter<F> {
             }
             self.is_torn = true;
             file.append(&self.tail.unsynced[distance(self.tail.synced, self.written)..])?;
-            (self.is_torn, self.written) = (false, end);
+            self.is_torn = false;
+            self.written = end;
         }
         Ok(())
     }
@@ -146,7 +147,9 @@ impl<F: Files> WalWriter<F> {
     pub fn end_sync(&mut self, Synced { until, result }: Synced) -> io::Result<()> {
         self.syncing = None;
         if result.is_err() {
-            (self.file, self.is_torn, self.written) = (None, false, self.tail.synced);
+            self.file = None;
+            self.is_torn = false;
+            self.written = self.tail.synced;
             return result;
         }
         let size = distance(self.tail.synced, until);
@@ -162,7 +165,7 @@ impl<F: Files> WalWriter<F> {
     /// Syncs what was written, and waits for it. No other sync may be running.
     ///
     /// # Errors
-    /// The same as in [`end_sync`](Self::end_sync).
+    /// The error of the sync. The next [`write`](Self::write) begins a new file.
     pub fn sync(&mut self) -> io::Result<()> {
         match self.begin_sync() {
             Some(sync) => self.end_sync(sync.run()),

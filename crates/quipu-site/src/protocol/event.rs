@@ -61,7 +61,7 @@ pub enum Effect {
     SharedLog(EngineRequest),
 }
 
-/// The state of a link over which both sites know the same.
+/// The state of a link whose sites have the same changes.
 pub const IN_SYNC: &str = "in sync";
 
 /// The state of a link that is in sync, but whose other site has a wrong host clock.

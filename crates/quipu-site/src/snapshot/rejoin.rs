@@ -5,7 +5,7 @@
 //! its members are linked, and it has refused a snapshot of every site that has something of what it lacks.
 //!
 //! Among the sites that need a merge, the one with the last name asks for another snapshot. It sets its own content aside, loads the
-//! snapshot as usual, and [merges](quipu_store::Store::merge) the two before it saves them. The other sites then get the merged snapshot. A crash
+//! snapshot as usual, and merges the two before it saves them. The other sites then get the merged snapshot. A crash
 //! before the merge is saved leaves the old content in the data directory.
 
 use std::collections::BTreeMap;
