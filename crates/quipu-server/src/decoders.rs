@@ -260,7 +260,7 @@ impl Site {
 
     fn call(&mut self, args: &[&[u8]]) -> Option<Reply> {
         let mut replies = Replies::default();
-        self.store.execute(args, &mut replies);
+        quipu_store::execute(&mut self.store, quipu_store::Database::STORED, args, &mut replies);
         replies.take().pop()
     }
 }

@@ -65,7 +65,7 @@ mod blocking;
 mod causal;
 mod collections;
 mod command;
-mod compat;
+
 mod database;
 mod digest;
 mod execute;
@@ -111,5 +111,3 @@ pub use store::{
 pub use types::change::Home;
 pub use types::stock::writes::{give_stock, own_stocks, stock_of};
 pub use types::stock::{Directories, Stock};
-// The names of `compat.rs`.
-pub use {ordered as lean, store::EvictionOrder as Order};

@@ -125,8 +125,8 @@ async fn send_clients_away(server: &ServerHandle) -> bool {
 /// take them yet.
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
-    while begin < shard.get()?.site.store.cells() {
-        let cells = begin..begin.saturating_add(CELLS).min(shard.get()?.site.store.cells());
+    while begin < shard.get()?.site.store.keys.end() {
+        let cells = begin..begin.saturating_add(CELLS).min(shard.get()?.site.store.keys.end());
         begin = cells.end;
         let are_given = shard.get()?.site.give_stocks_away(cells);
         shard.with(Shard::commit)?;

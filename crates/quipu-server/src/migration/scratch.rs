@@ -36,7 +36,6 @@ impl Scratch {
         if let Err(error) = self.execute(args, &mut out) {
             out.error(&error);
         }
-        self.store.select_all();
         self.replies.push_back(out.take().pop().unwrap_or(Reply::Null));
         // Nobody needs the changes, or what they have removed.
         self.store.take_frames().for_each(drop);
@@ -47,8 +46,8 @@ impl Scratch {
         let database = |arg| String::from_utf8_lossy(arg).parse().unwrap_or(usize::MAX);
         match (&args[0].to_ascii_lowercase()[..], &args[1..]) {
             (b"quipu.replay", [number, args @ ..]) if !args.is_empty() => {
-                self.store.select(database(number))?;
-                self.store.replay(args)?;
+                let database = self.store.database(database(number))?;
+                quipu_store::replay(&mut self.store, database, args)?;
             }
             (b"select", [number]) => self.database = database(number),
             (b"function", arguments @ [_, ..]) => {
@@ -59,8 +58,8 @@ impl Scratch {
             }
             (b"quipu.replay" | b"multi" | b"exec" | b"publish" | b"script", _) => {}
             _ => {
-                self.store.select(self.database)?;
-                self.store.execute(args, out);
+                let database = self.store.database(self.database)?;
+                quipu_store::execute(&mut self.store, database, args, out);
             }
         }
         Ok(())

@@ -484,7 +484,7 @@ impl World {
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        self.site(at).store.execute(&args, &mut replies);
+        quipu_store::execute(&mut self.site(at).store, quipu_store::Database::STORED, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
     }
 }

@@ -134,8 +134,6 @@ pub struct Store {
     stream_node: usize,
     /// The time for which an id counts once, in milliseconds.
     id_time: u64,
-    /// The database of the methods in `compat.rs`.
-    pub(crate) selected: Database,
 }
 
 /// The time from which a key is hidden.
@@ -198,7 +196,6 @@ impl Store {
             is_range: false,
             stream_node: STREAM_NODE,
             id_time: ID_TIME,
-            selected: Database::STORED,
         }
     }
 

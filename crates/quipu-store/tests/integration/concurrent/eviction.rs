@@ -1,6 +1,6 @@
 //! Evictions: a site whose memory is full removes keys for all sites.
 
-use quipu_store::{FORMAT, Order, Policy};
+use quipu_store::{EvictionOrder, FORMAT, Policy};
 
 use super::{BEGIN, Sites, lines, show};
 
@@ -9,7 +9,7 @@ fn case(before: &str, line: &str, question: &str, answer: &str) {
     let mut sites = Sites::of(FORMAT);
     lines(before).for_each(|line| _ = sites.call(0, line));
     sites.heal();
-    sites.stores[0].set_policy(Policy::All(Order::Random), 5);
+    sites.stores[0].set_policy(Policy::All(EvictionOrder::Random), 5);
     while sites.stores[0].evict().is_some() {}
     sites.call(1, line);
     sites.heal();
