@@ -4,4 +4,4 @@
 
 use quipu_server::decoders::{FuzzSource, feed};
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::Log, input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| feed(FuzzSource::Wal, input));

@@ -17,8 +17,8 @@ use crate::net::resp::{Request, Writer, parse};
 pub enum FuzzSource {
     /// Requests of a client.
     Client,
-    /// A file of the log.
-    Log,
+    /// A file of the WAL.
+    Wal,
     /// Messages of another site.
     Link,
     /// A file of Redis.
@@ -28,14 +28,14 @@ pub enum FuzzSource {
 impl FuzzSource {
     /// All sources, by the name of their fuzz target.
     pub const ALL: [(&'static str, Self); 4] =
-        [("resp", Self::Client), ("log", Self::Log), ("link", Self::Link), ("rdb", Self::File)];
+        [("resp", Self::Client), ("log", Self::Wal), ("link", Self::Link), ("rdb", Self::File)];
 }
 
 /// Decodes bytes as the server does. Panics if an invariant does not hold.
 pub fn feed(source: FuzzSource, bytes: &[u8]) {
     match source {
         FuzzSource::Client => feed_requests(bytes),
-        FuzzSource::Log => feed_log(bytes),
+        FuzzSource::Wal => feed_wal(bytes),
         FuzzSource::Link => {
             let mut site = Site::new();
             let mut rest = bytes;
@@ -118,8 +118,8 @@ fn takes_memory(args: &[&[u8]]) -> bool {
     args.first().is_some_and(is_one) && args.get(2).is_some_and(|number| number.len() > 4)
 }
 
-/// Reads bytes as a file of the log, and as the content of valid records. Damaged bytes rarely have a valid checksum.
-fn feed_log(bytes: &[u8]) {
+/// Reads bytes as a file of the WAL, and as the content of valid records. Damaged bytes rarely have a valid checksum.
+fn feed_wal(bytes: &[u8]) {
     let (frames, good) = records(bytes);
     assert_eq!(rest(&bytes[good..]) == Rest::Nothing, good == bytes.len());
     let mut site = Site::new();
@@ -290,9 +290,9 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         }
         return vec![file.finish().expect("memory")];
     }
-    if let FuzzSource::Log = source {
-        let log = frames.iter().flat_map(|frame| record(frame)).collect();
-        return vec![joined(&frames), joined(&frames[..1]), log];
+    if let FuzzSource::Wal = source {
+        let segment = frames.iter().flat_map(|frame| record(frame)).collect();
+        return vec![joined(&frames), joined(&frames[..1]), segment];
     }
     let (version, head) = (wire::encode(&store.version()), store.snapshot_head());
     let version = Bytes::new(&version);

@@ -12,7 +12,7 @@
 //!     or_next_port: true,
 //!     data: "./paris".into(),
 //!     peers: Vec::new(),
-//!     log: None,
+//!     shared_log: None,
 //!     ranges: None,
 //!     announce: None,
 //!     fsync: Fsync::Everysec,

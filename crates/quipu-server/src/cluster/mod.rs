@@ -65,7 +65,7 @@ impl Ranges {
             let ranges = holding.held(&config.data, place);
             let tls_port = me.tls_port.map(|port| beside(port, place));
             let neighbour = Holder { port: beside(me.port, place), tls_port, ranges, ..me.clone() };
-            let is_silent = config.log.is_none() || place == holding.place;
+            let is_silent = config.shared_log.is_none() || place == holding.place;
             if place != holding.place {
                 relay.add(neighbour.address());
             }

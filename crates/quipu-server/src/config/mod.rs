@@ -38,7 +38,7 @@ pub struct Config {
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
     /// The log through which the sites exchange their changes, in place of connections.
-    pub log: Option<SharedLog>,
+    pub shared_log: Option<SharedLog>,
     /// The ranges of keys that this server holds. `None` stands for all keys.
     pub ranges: Option<Holding>,
     /// The address at which other sites reach this one. `None` takes the first address to listen on.
@@ -133,7 +133,7 @@ pub enum Fsync {
     /// Replies wait until the operating system has the changes. It decides when they are on disk.
     No,
     /// Replies wait until the log that all sites share has the changes. The data directory can be lost at any time.
-    Log,
+    SharedLog,
 }
 
 impl FromStr for Fsync {
@@ -144,7 +144,7 @@ impl FromStr for Fsync {
             "always" => Ok(Self::Always),
             "everysec" => Ok(Self::Everysec),
             "no" => Ok(Self::No),
-            "log" => Ok(Self::Log),
+            "log" => Ok(Self::SharedLog),
             _ => Err(format!("`{name}` is not one of: always, everysec, no, log")),
         }
     }
@@ -156,7 +156,7 @@ impl Fsync {
             Self::Always => "always",
             Self::Everysec => "everysec",
             Self::No => "no",
-            Self::Log => "log",
+            Self::SharedLog => "log",
         }
     }
 }
@@ -188,7 +188,7 @@ impl Config {
         if !(self.http.is_local() || has_login) {
             return Err(StartError::OpenHttp);
         }
-        if self.fsync == Fsync::Log && self.log.is_none() {
+        if self.fsync == Fsync::SharedLog && self.shared_log.is_none() {
             let reason = "`log` needs the address of a log that all sites share (--log)";
             return Err(StartError::Setting { name: "fsync".to_owned(), reason });
         }
@@ -200,7 +200,7 @@ impl Config {
     }
 
     pub(crate) fn is_read_replica(&self) -> bool {
-        self.log.as_ref().is_some_and(|log| log.only_reads)
+        self.shared_log.as_ref().is_some_and(|shared_log| shared_log.only_reads)
     }
 
     /// True if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.

@@ -1,5 +1,5 @@
 //! A client without a socket. It runs the requests of one connection like the commands of any other client: replies wait for
-//! the log, and commands run at their homes.
+//! the WAL, and commands run at their homes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -132,7 +132,7 @@ impl Caller {
         }
     }
 
-    /// Executes commands, and returns their replies once they need not wait for the log any more.
+    /// Executes commands, and returns their replies once they need not wait for the WAL any more.
     pub(super) async fn run(&mut self, mut input: Vec<u8>) -> Vec<u8> {
         // Errors are those of sockets.
         let _ = turn(&self.server, &mut self.session, &mut ReadEnd::Quiet, &self.outgoing, &mut input).await;

@@ -67,16 +67,8 @@ pub(crate) fn open(
     notes: &mut Vec<String>,
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
-    let Recovered {
-        directory: mut content,
-        log,
-        site,
-        former,
-        lock,
-        has_open_metrics,
-        is_behind,
-        notes: found,
-    } = recover(config, &directory, fastrand::u64(..))?;
+    let Recovered { mut content, wal, site, former, lock, has_open_metrics, is_behind, notes: found } =
+        recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
     let refused = |reason| StartError::Data { path: directory.clone(), error: std::io::Error::other(reason) };
     notes.extend(content.store.check_starts().map_err(refused)?);
@@ -89,7 +81,7 @@ pub(crate) fn open(
     let is_new = content.store.version() == VersionVector::default();
     let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
     // Sites can have joined since the backup.
-    let is_restored = is_behind && !is_new && !machine.is_loading() && config.log.is_none();
+    let is_restored = is_behind && !is_new && !machine.is_loading() && config.shared_log.is_none();
     let leaves = config.alone && (is_restored || machine.members().len() > 1);
     if leaves {
         machine.leave(fastrand::u64(1..));
@@ -116,7 +108,7 @@ pub(crate) fn open(
     }
     machine.set_time(clock::now());
     let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
-    let (shard, effects) = Shard::new(range, directory, lock, machine, log, logger);
+    let (shard, effects) = Shard::new(range, directory, lock, machine, wal, logger);
     Ok((shard, OpenedShard { range, effects, is_renamed: renamed.is_some(), has_open_metrics }))
 }
 
@@ -139,13 +131,13 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
     Settings {
-        address: match &config.log {
+        address: match &config.shared_log {
             Some(log) => log.address_of(site, &direct),
             None => direct,
         },
         peers: config.peers.clone(),
         cluster: NonZeroU64::new(fastrand::u64(1..))
-            .filter(|_| config.peers.is_empty() && config.log.is_none()),
+            .filter(|_| config.peers.is_empty() && config.shared_log.is_none()),
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,

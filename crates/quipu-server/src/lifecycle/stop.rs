@@ -97,7 +97,7 @@ pub(super) async fn hand_on(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     }
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
-        (global.config.log.is_some() && shard.site.known_to_shared_log().is_some())
+        (global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some())
             .then(|| shard.shared_log_lag())
     };
     shard.poll_until(LEAVING, &mut |shard, global| lag(shard, global).unwrap_or(0) == 0).await;

@@ -1,4 +1,4 @@
-//! Reading the log, with a limit on the bytes in flight.
+//! Reading the shared log, with a limit on the bytes in flight.
 //!
 //! The ordered consumer of `async-nats` limits only the number of messages, and notices a silent server after half a minute.
 
@@ -103,7 +103,7 @@ impl Consumer {
         self.messages.next().await.map(Some).ok_or_else(|| interrupted("the connection was lost"))
     }
 
-    /// Returns the message of the log, or `None` for a status.
+    /// Returns the message of the shared log, or `None` for a status.
     fn take(&mut self, message: Message) -> Result<Option<StoredMessage>, NatsError> {
         let description = message.description.as_deref().unwrap_or_default();
         match message.status.unwrap_or(StatusCode::OK) {

@@ -21,7 +21,7 @@ use super::traffic::{MAX_WAIT, Traffic};
 use crate::config::network::SharedLog;
 use crate::slots::Range;
 
-/// The name of a log without one.
+/// The name of a shared log without one.
 const NAME: &str = "quipu";
 
 /// Longest time that a request may take while a session begins.
@@ -36,7 +36,7 @@ const MAX_UNSENT: usize = 256;
 /// Longest message with its headers, in bytes.
 pub(crate) const LONGEST_MESSAGE: usize = 800_000;
 
-/// The number of servers that keep a new log, if NATS has several.
+/// The number of servers that keep a new shared log, if NATS has several.
 const REPLICAS: usize = 3;
 
 /// Characters with a meaning in the subjects of NATS.
@@ -70,7 +70,7 @@ impl NatsAnswer {
 /// A connection to NATS.
 pub(crate) struct Engine {
     pub(crate) client: Client,
-    /// The name of the log, with which all subjects begin.
+    /// The name of the shared log, with which all subjects begin.
     pub(crate) name: String,
     /// The subject on which the servers of all ranges say what they hold, if the keys are spread.
     pub(crate) directory: Option<String>,
@@ -86,7 +86,7 @@ pub(crate) struct Engine {
     deleted: Cell<(u64, u64)>,
 }
 
-/// Returns the name of a log and the addresses of its servers.
+/// Returns the name of a shared log and the addresses of its servers.
 fn parts(address: &str) -> (String, Vec<String>) {
     let mut name = NAME.to_owned();
     let servers = address.split(',').map(|server| {
@@ -127,7 +127,7 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
     )))
 }
 
-/// Creates the stream of a log, unless it is there. Returns the number of its replicas.
+/// Creates the stream of a shared log, unless it is there. Returns the number of its replicas.
 async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, NatsError> {
     let config = stream::Config {
         name: stream.to_owned(),
@@ -174,7 +174,7 @@ async fn check_ranges(
 
 /// Opens a connection. `events` receives the reason if it ends.
 async fn open(
-    log: &SharedLog,
+    settings: &SharedLog,
     servers: &[String],
     site: NodeName,
     events: watch::Sender<Option<String>>,
@@ -194,7 +194,7 @@ async fn open(
             }
             std::future::ready(())
         });
-    if let Some(path) = &log.credentials {
+    if let Some(path) = &settings.credentials {
         let problem = format!("cannot use `{}`", path.display());
         options = options
             .credentials_file(path)
@@ -219,20 +219,20 @@ async fn open(
 }
 
 impl Engine {
-    /// Connects to the log of a range, or to that of all keys.
+    /// Connects to the shared log of a range, or to that of all keys.
     pub(crate) async fn connect(
-        log: &SharedLog,
+        settings: &SharedLog,
         site: NodeName,
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
         let (tell, events) = watch::channel(None);
-        let (mut name, servers) = parts(&log.address);
+        let (mut name, servers) = parts(&settings.address);
         let family = name.clone();
         let directory = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
-        let client = open(log, &servers, site, tell).await?;
+        let client = open(settings, &servers, site, tell).await?;
         let context =
             |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
         let (first, context) = (context(TIMEOUT), context(MAX_WAIT));
@@ -241,7 +241,7 @@ impl Engine {
         check_ranges(&first, &family, &stream, range).await?;
         let replicas = create(&first, &name, &stream, &client.server_info()).await?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
-        let author = (!log.only_reads).then_some(site.as_str());
+        let author = (!settings.only_reads).then_some(site.as_str());
         let bucket = traffic.wait(Bucket::open((&context, &traffic), &name, replicas, author)).await?;
         bucket.check().await?;
         Ok(Self {

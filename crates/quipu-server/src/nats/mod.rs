@@ -1,6 +1,6 @@
 //! NATS JetStream as the engine of the shared log.
 //!
-//! - `engine.rs`: the connection and its requests. `consumer.rs` reads the log, and `bucket.rs` holds the snapshot.
+//! - `engine.rs`: the connection and its requests. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
 //! - `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
 //!
 //! Imports: `clock`, `config`, `net`, `slots`, `tasks`.

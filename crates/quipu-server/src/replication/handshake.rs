@@ -116,7 +116,7 @@ pub(crate) async fn accept(
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
     let on_log = SharedLog::parse(address);
-    if let Some((site, _)) = on_log.filter(|_| shard.global().config.log.is_some()) {
+    if let Some((site, _)) = on_log.filter(|_| shard.global().config.shared_log.is_some()) {
         let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
         return greet(shard, address, (reader, writer), Transport::Log, &ours).await;
     }
@@ -267,7 +267,8 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
         let shard = shard.clone();
         spawn(async move {
             let Err(error) = dial(shard.clone(), &address).await else { return };
-            let is_tunnel = shard.global().config.log.is_some() && SharedLog::parse(&address).is_some();
+            let is_tunnel =
+                shard.global().config.shared_log.is_some() && SharedLog::parse(&address).is_some();
             if let Ok(mut shard) = shard.get()
                 && !(is_tunnel && is_expected(&shard, &error))
             {

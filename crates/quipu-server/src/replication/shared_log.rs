@@ -28,7 +28,7 @@ pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
 ) -> Result<(), ShardMoved> {
-    let Some(log) = shard.global().config.log.clone() else { return Ok(()) };
+    let Some(log) = shard.global().config.shared_log.clone() else { return Ok(()) };
     let mut session: Option<Rc<NatsSession>> = None;
     let mut was_down = false;
     spawn(offer_room(shard.clone()));

@@ -80,7 +80,7 @@ impl Shard {
         if decided.is_some() {
             client.decided.set(None);
         }
-        if matches!(config.fsync, Fsync::Always | Fsync::Log) || wrote > self.wal.written() {
+        if matches!(config.fsync, Fsync::Always | Fsync::SharedLog) || wrote > self.wal.written() {
             self.held.push(outgoing, wrote, decided.map_or(0, |(_, end)| end));
             self.request_commit();
         }
@@ -99,7 +99,7 @@ impl Shard {
         if self.site.has_unsynced_escrow(&self.wal) {
             done = done.min(self.wal.synced());
         }
-        if config.fsync == Fsync::Log {
+        if config.fsync == Fsync::SharedLog {
             let known = self.site.known_to_shared_log();
             is_stuck |= known.is_none();
             done = done.min(known.unwrap_or(0));

@@ -153,7 +153,7 @@ impl Shard {
 
     /// Returns true if writes need the shared log, and it cannot be reached.
     fn lacks_shared_log(&self, config: &Config) -> bool {
-        config.fsync == Fsync::Log && self.site.known_to_shared_log().is_none()
+        config.fsync == Fsync::SharedLog && self.site.known_to_shared_log().is_none()
     }
 
     #[cold]

@@ -22,7 +22,7 @@ impl Shard {
             // As in Redis Cluster, only receivers at this server count.
             return total(receivers, std::iter::empty());
         }
-        if global.config.log.is_some() && !self.site.only_reads() {
+        if global.config.shared_log.is_some() && !self.site.only_reads() {
             self.read_replicas.push(message.encode().into(), &global.channels);
         }
         self.links.publish(channel, &message, &global.channels);

@@ -60,13 +60,13 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
 
 /// Returns true if all shards follow their shared log, and the number of bytes that it lacks. Returns `None` without a shared log.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
-    server.global.config.log.as_ref()?;
+    server.global.config.shared_log.as_ref()?;
     Some((server.shards.iter().all(Shard::follows_shared_log), server.shards.sum(Shard::shared_log_lag)))
 }
 
 /// Returns the reason for which a shard does not follow its shared log.
 pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
-    server.global.config.log.as_ref()?;
+    server.global.config.shared_log.as_ref()?;
     let shard = server.shards.iter().find(|shard| !shard.follows_shared_log())?;
     let reason = shard.logger.latest(SHARED_LOG).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
     Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))

@@ -12,10 +12,10 @@ use crate::clock::instant;
 use crate::storage::disk::{DiskJob, DiskState};
 use crate::storage::files::Directory;
 
-/// Interval at which the thread looks whether the log has grown.
+/// Interval at which the thread looks whether the WAL has grown.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Longest time for which the note of what must be there is older than the log. It costs a sync, so while the log grows
+/// Longest time for which the note of what must be there is older than the WAL. It costs a sync, so while the WAL grows
 /// it is rare.
 const NOTE_EVERY: Duration = Duration::from_secs(10);
 
@@ -25,9 +25,9 @@ pub(crate) enum Chore {
     BeginSnapshot,
     /// Append a part to the snapshot.
     SnapshotPart(Vec<u8>),
-    /// Complete the snapshot, which covers the log before this position.
+    /// Complete the snapshot, which covers the WAL before this position.
     EndSnapshot(u64),
-    /// Delete the files of the log that only hold records before this position.
+    /// Delete the files of the WAL that only hold records before this position.
     DropBefore(u64),
     /// Sync everything, and confirm it.
     Finish(UnboundedSender<()>),
@@ -36,8 +36,8 @@ pub(crate) enum Chore {
 pub(crate) struct Housekeeper {
     keeper: Keeper<Directory>,
     state: Arc<DiskState>,
-    log: Sender<DiskJob>,
-    /// The time of the latest note, and the position up to which the log was synced at the latest look.
+    wal_jobs: Sender<DiskJob>,
+    /// The time of the latest note, and the position up to which the WAL was synced at the latest look.
     noted: Instant,
     seen: u64,
     /// True if the latest note failed, which was reported.
@@ -49,12 +49,12 @@ impl Housekeeper {
         directory: Directory,
         snapshot: Option<u64>,
         state: Arc<DiskState>,
-        log: Sender<DiskJob>,
+        wal_jobs: Sender<DiskJob>,
     ) -> Self {
         Self {
             keeper: Keeper::new(directory, snapshot),
             state,
-            log,
+            wal_jobs,
             noted: instant(),
             seen: 0,
             has_failed: false,
@@ -69,9 +69,10 @@ impl Housekeeper {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            let (logs, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
+            let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
             let is_quiet = std::mem::replace(&mut self.seen, synced) == synced;
-            if self.keeper.is_outdated(&logs, synced) && (is_quiet || self.noted.elapsed() >= NOTE_EVERY) {
+            if self.keeper.is_outdated(&segments, synced) && (is_quiet || self.noted.elapsed() >= NOTE_EVERY)
+            {
                 self.note();
             }
         }
@@ -87,8 +88,8 @@ impl Housekeeper {
                 self.state.tell.send_modify(|_| {});
             }
             Chore::EndSnapshot(position) => {
-                self.sync_log();
-                let size = self.beside_the_log(|keeper| keeper.end_snapshot(position));
+                self.sync_wal();
+                let size = self.while_busy(|keeper| keeper.end_snapshot(position));
                 if let Some(size) = size {
                     self.state.snapshot_size.store(size, Ordering::Relaxed);
                     self.state.last_snapshot.store(position + 1, Ordering::Relaxed);
@@ -103,11 +104,11 @@ impl Housekeeper {
             }
             Chore::DropBefore(position) => {
                 self.state.write(|writer| writer.drop_before(position));
-                self.state.note_logs();
+                self.state.publish_segments();
                 self.note();
             }
             Chore::Finish(done) => {
-                self.sync_log();
+                self.sync_wal();
                 self.note();
                 // The receiver is gone if the server was stopped a second time.
                 let _ = done.send(());
@@ -116,19 +117,19 @@ impl Housekeeper {
     }
 
     /// Waits until everything that was handed over is synced.
-    fn sync_log(&self) {
+    fn sync_wal(&self) {
         let (done, wait) = channel();
         self.state.busy.fetch_add(1, Ordering::Relaxed);
-        if self.log.send(DiskJob::Sync(done)).is_ok() {
+        if self.wal_jobs.send(DiskJob::Sync(done)).is_ok() {
             let _ = wait.recv();
         }
     }
 
     /// Notes what must be there. If that fails, the next look tries it again.
     fn note(&mut self) {
-        let (logs, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
+        let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
         self.noted = instant();
-        let result = self.beside_the_log(|keeper| keeper.note(&logs, synced));
+        let result = self.while_busy(|keeper| keeper.note(&segments, synced));
         if !std::mem::replace(&mut self.has_failed, result.is_err())
             && let Err(error) = result
         {
@@ -136,8 +137,8 @@ impl Housekeeper {
         }
     }
 
-    /// Does something that syncs. A write to the log could wait for it, so the main thread does not write meanwhile.
-    fn beside_the_log<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
+    /// Does something that syncs. A write to the WAL could wait for it, so the main thread does not write meanwhile.
+    fn while_busy<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         let result = work(&mut self.keeper);
         self.state.busy.fetch_sub(1, Ordering::Release);

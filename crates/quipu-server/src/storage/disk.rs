@@ -1,10 +1,10 @@
 //! The threads that write to the disk. Clients are served while they wait.
 //!
-//! One thread writes the log. A second one makes snapshots of the content and deletes old files, so that records of the log
+//! One thread writes the WAL. A second one makes snapshots of the content and deletes old files, so that records of the WAL
 //! never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
 //!
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
-//! therefore appends to the log itself while the threads have nothing to do.
+//! therefore appends to the WAL itself while the threads have nothing to do.
 
 mod worker;
 
@@ -37,7 +37,7 @@ const SHORT: usize = 256 << 10;
 /// Maximum number of parts of a snapshot that may wait for the disk.
 const PARTS: u64 = 4;
 
-/// A job for the thread that writes the log.
+/// A job for the thread that writes the WAL.
 pub(crate) enum DiskJob {
     /// Append these records. With `--fsync always`, the flag says that a client waits for the sync.
     Append(Vec<u8>, bool),
@@ -55,29 +55,29 @@ pub(crate) struct Disk {
     fsync: Fsync,
 }
 
-/// The progress of the log, for clients that wait.
+/// The progress of the WAL, for clients that wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DiskProgress {
-    /// The log is as durable as configured up to this position.
+    /// The WAL is as durable as configured up to this position.
     pub(crate) done: u64,
-    /// The log is on disk up to this position.
+    /// The WAL is on disk up to this position.
     pub(crate) synced: u64,
-    /// True while the log cannot be written.
+    /// True while the WAL cannot be written.
     pub(crate) is_stuck: bool,
 }
 
 /// The state that all threads share.
 pub(crate) struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
-    /// Positions up to which the log was handed over, written, and synced.
+    /// Positions up to which the WAL was handed over, written, and synced.
     sent: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
     /// The memory of the writer in bytes.
     memory: AtomicU64,
-    /// The positions at which the files of the log begin, ascending.
-    logs: Mutex<Vec<u64>>,
-    /// One more than the position up to which the newest complete snapshot covers the log, or 0.
+    /// The positions at which the files of the WAL begin, ascending.
+    segments: Mutex<Vec<u64>>,
+    /// One more than the position up to which the newest complete snapshot covers the WAL, or 0.
     pub(crate) last_snapshot: AtomicU64,
     /// The size of that copy in bytes, or 0 if none was made since the start.
     pub(crate) snapshot_size: AtomicU64,
@@ -122,10 +122,10 @@ impl DiskState {
         }
     }
 
-    /// Notes which files the log has.
-    pub(crate) fn note_logs(&self) {
-        let logs = lock(&self.writer).segments().to_vec();
-        *lock(&self.logs) = logs;
+    /// Notes which files the WAL has.
+    pub(crate) fn publish_segments(&self) {
+        let segments = lock(&self.writer).segments().to_vec();
+        *lock(&self.segments) = segments;
     }
 }
 
@@ -156,7 +156,7 @@ impl Disk {
         disk
     }
 
-    /// Appends records to the log. The buffer becomes empty. `is_urgent` is true if a client waits for these records or
+    /// Appends records to the WAL. The buffer becomes empty. `is_urgent` is true if a client waits for these records or
     /// earlier ones.
     pub(crate) fn append(&self, records: &mut Vec<u8>, is_urgent: bool) {
         let state = &self.state;
@@ -228,17 +228,17 @@ impl Disk {
         self.state.parts.load(Ordering::Relaxed) < PARTS
     }
 
-    /// Returns the position up to which the log was handed over.
+    /// Returns the position up to which the WAL was handed over.
     pub(crate) fn sent(&self) -> u64 {
         self.state.sent.load(Ordering::Relaxed)
     }
 
-    /// Returns the position up to which the operating system has the log.
+    /// Returns the position up to which the operating system has the WAL.
     pub(crate) fn written(&self) -> u64 {
         self.state.written.load(Ordering::Relaxed)
     }
 
-    /// Returns the position up to which the log can be read from its files.
+    /// Returns the position up to which the WAL can be read from its files.
     pub(crate) fn synced(&self) -> u64 {
         self.state.synced.load(Ordering::Relaxed)
     }
@@ -248,12 +248,12 @@ impl Disk {
         self.state.memory.load(Ordering::Relaxed)
     }
 
-    /// Returns the positions at which the files of the log begin, ascending.
-    pub(crate) fn logs(&self) -> Vec<u64> {
-        lock(&self.state.logs).clone()
+    /// Returns the positions at which the files of the WAL begin, ascending.
+    pub(crate) fn segments(&self) -> Vec<u64> {
+        lock(&self.state.segments).clone()
     }
 
-    /// Returns the position up to which the newest snapshot on disk covers the log, if one was made since the start.
+    /// Returns the position up to which the newest snapshot on disk covers the WAL, if one was made since the start.
     pub(crate) fn last_snapshot(&self) -> Option<u64> {
         self.state.last_snapshot.load(Ordering::Relaxed).checked_sub(1)
     }
@@ -268,7 +268,7 @@ impl Disk {
         self.state.ended.load(Ordering::Relaxed).checked_sub(1)
     }
 
-    /// Returns the part of the log that is as durable as configured.
+    /// Returns the part of the WAL that is as durable as configured.
     pub(crate) fn durable(&self) -> DiskProgress {
         let progress = *self.progress.borrow();
         let done = if self.fsync == Fsync::Always { progress.done } else { self.written() };
@@ -308,14 +308,14 @@ impl Disk {
 
 impl DiskState {
     fn new(writer: WalWriter<Directory>, tell: watch::Sender<DiskProgress>) -> Self {
-        let (end, logs) = (writer.end(), writer.segments().to_vec());
+        let (end, segments) = (writer.end(), writer.segments().to_vec());
         Self {
             sent: end.into(),
             written: writer.written().into(),
             synced: writer.synced().into(),
             memory: AtomicU64::default(),
             writer: Mutex::new(writer),
-            logs: Mutex::new(logs),
+            segments: Mutex::new(segments),
             last_snapshot: AtomicU64::default(),
             snapshot_size: AtomicU64::default(),
             ended: AtomicU64::default(),

@@ -27,8 +27,8 @@ const WARNING: &str = "other machines can read /metrics without a password: set 
 
 /// The recovered state.
 pub(crate) struct Recovered {
-    pub(crate) directory: Opened,
-    pub(crate) log: FileWal,
+    pub(crate) content: Opened,
+    pub(crate) wal: FileWal,
     pub(crate) site: String,
     /// The name of another site that has used the directory.
     pub(crate) former: Option<String>,
@@ -93,11 +93,11 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         || data_dir::is_behind(&files).map_err(failed(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
-    let log = FileWal::new(files, end, disk);
-    Ok(Recovered { directory: content, log, site, former, lock, has_open_metrics, is_behind, notes })
+    let wal = FileWal::new(files, end, disk);
+    Ok(Recovered { content, wal, site, former, lock, has_open_metrics, is_behind, notes })
 }
 
-/// Returns true if the list of files was deleted. Without it, a lost end of the log would not be noticed. A directory gets its number after
+/// Returns true if the list of files was deleted. Without it, a lost end of the WAL would not be noticed. A directory gets its number after
 /// the list.
 fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)

@@ -1,4 +1,4 @@
-//! The durable log: every frame that this site made or received, in the order in which it learned them.
+//! The write-ahead log (WAL): every frame that this site made or received, in the order in which it learned them.
 //!
 //! This is the main thread's side. [`quipu_site::data_dir`] describes the files. One of them is deleted once a snapshot of the
 //! content replaces it and every member has its frames.
@@ -17,7 +17,7 @@ use crate::storage::files::{Directory, Open};
 /// Bytes of recent frames that are kept in memory for peers.
 const RECENT: usize = 8 << 20;
 
-/// The main thread's side of the log.
+/// The main thread's side of the WAL.
 pub(crate) struct FileWal {
     directory: Directory,
     disk: Disk,
@@ -26,7 +26,7 @@ pub(crate) struct FileWal {
     end: u64,
     /// Records that were appended since the latest [`FileWal::write`].
     unwritten: Vec<u8>,
-    /// The position up to which clients have waited for the log.
+    /// The position up to which clients have waited for the WAL.
     awaited: u64,
     recent: VecDeque<Kept>,
     recent_bytes: usize,
@@ -44,11 +44,11 @@ struct Kept {
 }
 
 impl FileWal {
-    /// Continues the log of a directory, which ends at `end`.
+    /// Continues the WAL of a directory, which ends at `end`.
     pub(crate) fn new(directory: Directory, end: u64, disk: Disk) -> Self {
         Self {
             directory,
-            files: disk.logs(),
+            files: disk.segments(),
             disk,
             end,
             unwritten: Vec::new(),
@@ -64,7 +64,7 @@ impl FileWal {
         &self.disk
     }
 
-    /// Hands all appended frames to the disk at once. `is_urgent` is true if a client waits for the log.
+    /// Hands all appended frames to the disk at once. `is_urgent` is true if a client waits for the WAL.
     pub(crate) fn write(&mut self, is_urgent: bool) {
         if !self.unwritten.is_empty() || is_urgent && self.awaited < self.end {
             self.disk.append(&mut self.unwritten, is_urgent);
@@ -116,7 +116,7 @@ impl FileWal {
     /// Finds out which files there are. Some that this side no longer needs may not be deleted yet.
     fn look(&mut self) {
         let begin = self.begin();
-        self.files = self.disk.logs();
+        self.files = self.disk.segments();
         self.files.retain(|base| *base >= begin);
     }
 

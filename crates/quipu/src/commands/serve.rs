@@ -305,13 +305,13 @@ impl Introduction {
             data: config.data.clone(),
             fsync: config.fsync,
             peers: config.peers.clone(),
-            joins: if config.log.is_some() || config.ranges.is_some() {
+            joins: if config.shared_log.is_some() || config.ranges.is_some() {
                 "the same --shared-log"
             } else {
                 "--peer"
             },
             login: if config.password.is_some() { " -a PASSWORD" } else { "" },
-            example: if config.log.as_ref().is_some_and(|log| log.only_reads) {
+            example: if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
                 "GET likes:42"
             } else if config.ranges.is_some() {
                 "-c INCR likes:42"
@@ -419,7 +419,7 @@ impl Settings {
             or_next_port: port.is_none(),
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
             peers: values(self.peer).into_iter().map(|address| address.0).collect(),
-            log: self.log.settings(),
+            shared_log: self.log.settings(),
             ranges: None,
             announce: value(self.announce).map(|address| address.0),
             fsync: value(self.fsync).unwrap_or(Fsync::Everysec),

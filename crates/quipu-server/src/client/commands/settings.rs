@@ -97,7 +97,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
         |server, value| {
             let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
             let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
-            ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.log.is_some())
+            ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some())
         },
     ),
     (

@@ -1,4 +1,4 @@
-//! The thread that writes and syncs the log.
+//! The thread that writes and syncs the WAL.
 
 use std::io;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const SYNC_AFTER: u64 = 8 << 20;
 /// Number of unsynced bytes at which writing waits for the sync.
 const MAX_UNSYNCED: u64 = 64 << 20;
 
-/// The thread that writes the log.
+/// The thread that writes the WAL.
 pub(super) struct Worker {
     state: Arc<DiskState>,
     fsync: Fsync,
@@ -35,7 +35,7 @@ pub(super) struct Worker {
     is_urgent: bool,
     /// True if the file was full before the latest write.
     was_full: bool,
-    /// A sync in a thread of its own, so that the log can be written meanwhile.
+    /// A sync in a thread of its own, so that the WAL can be written meanwhile.
     syncing: Option<JoinHandle<Synced>>,
 }
 
@@ -80,7 +80,7 @@ impl Worker {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
         self.insist(|worker| worker.state.write(WalWriter::write));
-        self.state.note_logs();
+        self.state.publish_segments();
         let unsynced = self.unsynced();
         let since = self.synced.elapsed();
         if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {

@@ -86,14 +86,14 @@ impl RangeFlags {
         if ranges.is_none() && count == 1 {
             return Ok(None);
         }
-        if config.log.as_ref().is_some_and(|log| log.only_reads) {
+        if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
             return refuse("--read-only does not support ranges: omit --cores and --ranges");
         }
         let held = wanted.map_or_else(|| (0..count).collect(), |numbers| numbers.0);
         if held.last().is_some_and(|last| *last >= count) {
             return refuse(&format!("--hold: the ranges are numbered 0 to {}", count - 1));
         }
-        if held.len() < usize::from(count) && config.log.is_none() {
+        if held.len() < usize::from(count) && config.shared_log.is_none() {
             return refuse(
                 "--hold needs --shared-log, through which the machines learn where the other ranges are",
             );
