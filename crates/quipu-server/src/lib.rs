@@ -3,7 +3,7 @@
 //! This crate is internal to Quipu: its items may change in any release.
 //!
 //! ```no_run
-//! use quipu_server::{Config, Former, Fsync, serve};
+//! use quipu_server::{Config, PreviousSite, Fsync, serve};
 //!
 //! let config = Config {
 //!     site: Some("paris".into()),
@@ -27,7 +27,7 @@
 //!     remember_ids: 24 * 3600,
 //!     alone: false,
 //!     has_moved: false,
-//!     former: Former::default(),
+//!     previous_site: PreviousSite::default(),
 //!     allocated: None,
 //!     earlier: quipu_server::Earlier::default(),
 //!     tls: quipu_server::Tls::default(),
@@ -107,7 +107,7 @@ use crate::server::Startup;
 use crate::shard::global::Global;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule};
-pub use config::{Config, Earlier, Former, Fsync, SettingsFile, WriteSettings, size};
+pub use config::{Config, Earlier, Fsync, PreviousSite, SettingsFile, WriteSettings, size};
 pub use error::StartError;
 pub use http::serve_router;
 pub use logging::Level;

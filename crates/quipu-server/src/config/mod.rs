@@ -68,7 +68,7 @@ pub struct Config {
     /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
     pub has_moved: bool,
     /// The future of the site that has used the directory under another name.
-    pub former: Former,
+    pub previous_site: PreviousSite,
     /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high after content
     /// was removed.
     pub allocated: Option<fn() -> u64>,
@@ -112,7 +112,7 @@ pub struct Earlier {
 
 /// The future of a site whose directory another one uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Former {
+pub enum PreviousSite {
     /// It stays a member, and a message says so.
     #[default]
     StaysWithWarning,
@@ -192,7 +192,7 @@ impl Config {
             let reason = "`log` needs the address of a log that all sites share (--log)";
             return Err(StartError::Setting { name: "fsync".to_owned(), reason });
         }
-        if self.is_read_replica() && (self.alone || self.former == Former::Leaves) {
+        if self.is_read_replica() && (self.alone || self.previous_site == PreviousSite::Leaves) {
             let reason = "this server does not change the cluster: leave out --alone and --rename";
             return Err(StartError::Setting { name: "read-only".to_owned(), reason });
         }

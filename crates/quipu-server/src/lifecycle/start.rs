@@ -7,7 +7,7 @@ use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
 
 use super::stop;
-use crate::config::{Config, Former};
+use crate::config::{Config, PreviousSite};
 use crate::logging::Logger;
 use crate::server::handle::{ServerHandle, ShardHandle};
 use crate::server::shards::Shards;
@@ -67,7 +67,7 @@ pub(crate) fn open(
     notes: &mut Vec<String>,
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
-    let Recovered { mut content, wal, site, former, lock, has_open_metrics, is_behind, notes: found } =
+    let Recovered { mut content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes: found } =
         recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
     let refused = |reason| StartError::Data { path: directory.clone(), error: std::io::Error::other(reason) };
@@ -86,18 +86,18 @@ pub(crate) fn open(
     if leaves {
         machine.leave(fastrand::u64(1..));
     }
-    let renamed = former.filter(|former| {
-        let was_member = machine.members().contains_key(NodeName::new(former).as_str());
-        if was_member && config.former == Former::StaysWithWarning {
+    let renamed = previous_name.filter(|previous_name| {
+        let was_member = machine.members().contains_key(NodeName::new(previous_name).as_str());
+        if was_member && config.previous_site == PreviousSite::StaysWithWarning {
             notes.push(format!(
-                "the data directory belongs to {former}, which stays a member: --rename replaces it with {site}, --beside keeps both"
+                "the data directory belongs to {previous_name}, which stays a member: --rename replaces it with {site}, --beside keeps both"
             ));
         }
-        config.former == Former::Leaves
+        config.previous_site == PreviousSite::Leaves
     });
-    if let Some(former) = &renamed {
+    if let Some(previous_name) = &renamed {
         // It is not linked yet.
-        let _ = machine.forget(former);
+        let _ = machine.forget(previous_name);
     }
     if is_new && !machine.is_loading() {
         // The founder of a cluster lacks nothing.

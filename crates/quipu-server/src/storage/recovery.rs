@@ -12,7 +12,7 @@ use quipu_site::data_dir::{
 use rustix::fs::{FlockOperation, flock};
 
 use crate::StartError;
-use crate::config::{Config, Former};
+use crate::config::{Config, PreviousSite};
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
@@ -31,7 +31,7 @@ pub(crate) struct Recovered {
     pub(crate) wal: FileWal,
     pub(crate) site: String,
     /// The name of another site that has used the directory.
-    pub(crate) former: Option<String>,
+    pub(crate) previous_name: Option<String>,
     /// The lock that keeps other servers out of the directory.
     pub(crate) lock: File,
     /// True if the port for clients goes on answering scrapers on other machines.
@@ -52,7 +52,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
     let files = Directory(dir.to_path_buf());
-    let (site, former) = site_name(config, &files)?;
+    let (site, previous_name) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
     let unreadable = |error| StartError::Directory { path: dir.to_path_buf(), error };
     if has_lost_manifest(&files).map_err(failed(dir))? {
@@ -94,7 +94,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
     let wal = FileWal::new(files, end, disk);
-    Ok(Recovered { content, wal, site, former, lock, has_open_metrics, is_behind, notes })
+    Ok(Recovered { content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes })
 }
 
 /// Returns true if the list of files was deleted. Without it, a lost end of the WAL would not be noticed. A directory gets its number after
@@ -188,12 +188,14 @@ fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<S
     };
     let name = config.site.clone().or_else(|| known.clone());
     let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));
-    let former = known.clone().filter(|known| *known != name);
+    let previous_name = known.clone().filter(|known| *known != name);
     // If the former site leaves, that must be durable before its name is gone.
-    if known.as_ref() != Some(&name) && !(former.is_some() && config.former == Former::Leaves) {
+    if known.as_ref() != Some(&name)
+        && !(previous_name.is_some() && config.previous_site == PreviousSite::Leaves)
+    {
         save_name(&directory.0, &name)?;
     }
-    Ok((name, former))
+    Ok((name, previous_name))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use std::str::FromStr;
 
 use clap::{Arg, Args, CommandFactory, Parser};
 use quipu_server::{
-    Config, Earlier, Former, Fsync, Level, Policy, Ready, SettingsFile, StartError, serve, size,
+    Config, Earlier, Fsync, Level, Policy, PreviousSite, Ready, SettingsFile, StartError, serve, size,
 };
 
 use crate::exit::Exit;
@@ -256,12 +256,12 @@ impl ServeCommand {
             }
         };
         let messages = Rc::new(messages);
-        let former = match (self.rename, self.beside) {
-            (true, _) => Former::Leaves,
-            (_, true) => Former::Stays,
-            _ => Former::StaysWithWarning,
+        let previous_site = match (self.rename, self.beside) {
+            (true, _) => PreviousSite::Leaves,
+            (_, true) => PreviousSite::Stays,
+            _ => PreviousSite::StaysWithWarning,
         };
-        let config = Config { alone: self.alone, has_moved: self.moved, former, ..config };
+        let config = Config { alone: self.alone, has_moved: self.moved, previous_site, ..config };
         let (at_start, later) = (Rc::clone(&messages), Rc::clone(&messages));
         let (level, introduction) = (config.level, Introduction::of(&config));
         let ready = move |ready: &Ready| {
@@ -436,7 +436,7 @@ impl Settings {
             allocated: Some(allocated),
             alone: false,
             has_moved: false,
-            former: Former::default(),
+            previous_site: PreviousSite::default(),
             earlier: Earlier::default(),
             tls: self.tls.settings(),
             http: self.http.settings(),
