@@ -29,7 +29,7 @@
 //!     has_moved: false,
 //!     previous_site: PreviousSite::default(),
 //!     allocated: None,
-//!     earlier: quipu_server::Earlier::default(),
+//!     legacy: quipu_server::LegacyCredentials::default(),
 //!     tls: quipu_server::Tls::default(),
 //!     acl_file: None,
 //!     http: quipu_server::Http::default(),
@@ -107,7 +107,7 @@ use crate::server::Startup;
 use crate::shard::global::Global;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule};
-pub use config::{Config, Earlier, Fsync, PreviousSite, SettingsFile, WriteSettings, size};
+pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};
 pub use error::StartError;
 pub use http::serve_router;
 pub use logging::Level;

@@ -127,7 +127,7 @@ impl Users {
     fn new(catalog: &'static Catalog, mut stored: BTreeMap<String, User>, config: &Config) -> Self {
         let default = stored.entry(DEFAULT.to_owned()).or_insert_with(|| User::unlimited(catalog));
         if default.needs_no_password {
-            let passwords = [&config.password, &config.earlier.password].into_iter().flatten();
+            let passwords = [&config.password, &config.legacy.password].into_iter().flatten();
             default.passwords = passwords.map(|password| user::hash(password.as_bytes())).collect();
             default.needs_no_password = default.passwords.is_empty();
             // Nobody gets in without a password if other machines can reach the server.

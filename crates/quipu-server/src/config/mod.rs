@@ -73,7 +73,7 @@ pub struct Config {
     /// was removed.
     pub allocated: Option<fn() -> u64>,
     /// Password and secret as releases with format 4 read them.
-    pub earlier: Earlier,
+    pub legacy: LegacyCredentials,
     /// Encrypted connections.
     pub tls: Tls,
     /// The file of users.
@@ -103,7 +103,7 @@ pub struct SettingsFile {
 /// Texts of a settings file with the quotes and comments that earlier releases took for a part of the value. They are still
 /// accepted, so that sites that share a file stay linked while they are upgraded. `None` if there is no difference.
 #[derive(Clone, Debug, Default)]
-pub struct Earlier {
+pub struct LegacyCredentials {
     /// The password of clients.
     pub password: Option<String>,
     /// The secret of the cluster.

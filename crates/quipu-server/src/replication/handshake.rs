@@ -191,9 +191,9 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
 
 /// Returns the cluster's secret as the other site reads it from a settings file.
 fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
-    let Config { secret, earlier, .. } = &shard.global().config;
+    let Config { secret, legacy, .. } = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
-    earlier.secret.clone().filter(|_| is_first_release).or_else(|| secret.clone())
+    legacy.secret.clone().filter(|_| is_first_release).or_else(|| secret.clone())
 }
 
 /// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.

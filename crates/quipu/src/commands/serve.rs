@@ -17,7 +17,8 @@ use std::str::FromStr;
 
 use clap::{Arg, Args, CommandFactory, Parser};
 use quipu_server::{
-    Config, Earlier, Fsync, Level, Policy, PreviousSite, Ready, SettingsFile, StartError, serve, size,
+    Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, SettingsFile, StartError, serve,
+    size,
 };
 
 use crate::exit::Exit;
@@ -225,16 +226,16 @@ impl ServeCommand {
         let mut settings = self.settings.clone();
         let config = match value(self.config) {
             Some(path) => {
-                let (others, earlier, more) = read(&path)?;
+                let (others, legacy, more) = read(&path)?;
                 let is_set =
                     |given: &Option<Given<String>>| given.as_ref().is_some_and(|given| given.0.is_some());
-                let earlier = Earlier {
-                    password: earlier.password.filter(|_| !is_set(&self.settings.requirepass)),
-                    secret: earlier.secret.filter(|_| !is_set(&self.settings.secret)),
+                let legacy = LegacyCredentials {
+                    password: legacy.password.filter(|_| !is_set(&self.settings.requirepass)),
+                    secret: legacy.secret.filter(|_| !is_set(&self.settings.secret)),
                 };
                 settings = settings.or(others);
                 let file = Some(SettingsFile { path, write: file::write });
-                Config { earlier, file, more, ..settings.clone().config() }
+                Config { legacy, file, more, ..settings.clone().config() }
             }
             None => settings.clone().config(),
         };
@@ -338,7 +339,7 @@ impl Introduction {
 
 /// Reads the settings of a file, the texts after `requirepass` and `secret` as releases with format 4 read them, and further
 /// settings, which have no flags.
-fn read(path: &Path) -> Result<(Settings, Earlier, Named), Exit> {
+fn read(path: &Path) -> Result<(Settings, LegacyCredentials, Named), Exit> {
     let command = FromFile::command();
     let names: Vec<_> =
         command.get_arguments().filter_map(Arg::get_long_and_visible_aliases).flatten().collect();
@@ -358,7 +359,7 @@ fn read(path: &Path) -> Result<(Settings, Earlier, Named), Exit> {
             .find(|line| line.name == wanted && !line.value.is_empty() && line.value != line.written)?;
         Some(line.written.clone())
     };
-    Ok((settings, Earlier { password: written("requirepass"), secret: written("secret") }, more))
+    Ok((settings, LegacyCredentials { password: written("requirepass"), secret: written("secret") }, more))
 }
 
 /// Returns the first value that is set.
@@ -437,7 +438,7 @@ impl Settings {
             alone: false,
             has_moved: false,
             previous_site: PreviousSite::default(),
-            earlier: Earlier::default(),
+            legacy: LegacyCredentials::default(),
             tls: self.tls.settings(),
             http: self.http.settings(),
             level: value(self.loglevel).unwrap_or_default(),

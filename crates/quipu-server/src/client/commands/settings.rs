@@ -246,7 +246,7 @@ const SETTINGS: &[(&str, Read, Write)] = &[
                 return Err("other machines can reach this server");
             }
             server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
-            server.global.config.earlier.password = None;
+            server.global.config.legacy.password = None;
             server.read_users();
             Ok(())
         },
