@@ -172,7 +172,7 @@ async fn run(
     let memory = config.allocated.map_or(0, |allocated| allocated());
     let certificates = Certificates::load(&config.tls).map_err(StartError::Tls)?;
     let (listeners, port) = listen::listen(&config).await?;
-    let (entrances, http) = http::listen(&config.http, certificates.acceptor().is_some()).await?;
+    let (http_listeners, http) = http::listen(&config.http, certificates.acceptor().is_some()).await?;
     let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
     if clients < config.max_clients {
@@ -205,8 +205,8 @@ async fn run(
     for (listener, is_encrypted) in listeners {
         spawn(essential(listen::accept_all(Rc::clone(&server), listener, is_encrypted)));
     }
-    for entrance in entrances {
-        spawn(essential(entrance.accept_all(Rc::clone(&server))));
+    for listener in http_listeners {
+        spawn(essential(listener.accept_all(Rc::clone(&server))));
     }
     background::spawn_all(&server, opened);
     stop::wait(&server, signal).await

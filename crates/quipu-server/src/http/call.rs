@@ -3,14 +3,14 @@
 use axum::extract::Request;
 use axum::http::StatusCode;
 
-use super::caller::{Desk, encode};
+use super::caller::{CallerHandle, encode};
 use super::endpoint::decode;
 use super::problem::Problem;
 use super::reply::Reply;
 
 /// A request.
 pub(super) struct Call {
-    pub(super) desk: Desk,
+    pub(super) caller: CallerHandle,
     /// The variable parts of the path, decoded.
     parts: Vec<Vec<u8>>,
     /// The id of an event that must count once, however often it is repeated.
@@ -23,7 +23,7 @@ impl Call {
         let both = template.split('/').zip(request.uri().path().split('/'));
         let parts = both.filter(|(name, _)| name.starts_with('{')).map(|(_, part)| decode(part));
         Self {
-            desk: request.extensions().get::<Desk>().cloned().unwrap_or_default(),
+            caller: request.extensions().get::<CallerHandle>().cloned().unwrap_or_default(),
             parts: parts.collect(),
             id: request.headers().get("idempotency-key").map(|id| id.as_bytes().to_vec()),
         }
@@ -53,7 +53,7 @@ impl Call {
 
     /// Executes a command. An error reply is a problem.
     pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
-        match self.desk.run(encode(args)).await.pop() {
+        match self.caller.run(encode(args)).await.pop() {
             Some(Reply::Error(error)) => Err(Problem::of_call(args, &error)),
             reply => Ok(reply.unwrap_or(Reply::Null)),
         }

@@ -47,9 +47,9 @@ pub(super) struct Login {
 /// The way from a request to the client that runs it. If that client is gone, its connection has ended, and nobody reads the
 /// answer.
 #[derive(Clone)]
-pub(super) struct Desk(pub(super) mpsc::Sender<Job>);
+pub(super) struct CallerHandle(pub(super) mpsc::Sender<Job>);
 
-impl Desk {
+impl CallerHandle {
     /// Begins a request. `command` logs in, if there is a login.
     pub(super) async fn begin(&self, command: Option<Vec<u8>>) -> Result<Login, Problem> {
         let (sender, result) = oneshot::channel();
@@ -80,7 +80,7 @@ impl Desk {
     }
 }
 
-impl Default for Desk {
+impl Default for CallerHandle {
     /// Returns the way to a client that is gone.
     fn default() -> Self {
         Self(mpsc::channel(1).0)

@@ -60,7 +60,7 @@ async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Proble
         Commands::Several(several) => several,
     };
     let input = several.iter().flat_map(|args| encode(&args.iter().map(|arg| &arg.0).collect::<Vec<_>>()));
-    let mut results: Vec<Outcome> = call.desk.run(input.collect()).await.into_iter().map(outcome).collect();
+    let mut results: Vec<Outcome> = call.caller.run(input.collect()).await.into_iter().map(outcome).collect();
     if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));
     }

@@ -129,7 +129,7 @@ async fn begin(call: Call, Keys { key, prefix }: Keys) -> Result<Stream, Problem
     }
     let bytes = |texts: Vec<Text>| ordered::collect(texts.into_iter().map(|text| text.0));
     let (events, stream) = mpsc::channel(1);
-    let _ = call.desk.0.send(Job::Watch(Watch { keys: bytes(key), prefixes: bytes(prefix), events })).await;
+    let _ = call.caller.0.send(Job::Watch(Watch { keys: bytes(key), prefixes: bytes(prefix), events })).await;
     Ok(Stream(stream))
 }
 

@@ -17,7 +17,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCod
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::caller::{Desk, encode};
+use super::caller::{CallerHandle, encode};
 use super::problem::Problem;
 
 /// The paths that everybody may use. They tell nothing about the content.
@@ -48,7 +48,7 @@ pub(super) struct Rules {
 
 impl Rules {
     /// Checks a request, and logs in.
-    pub(super) async fn admit(&self, request: &Request, desk: &Desk) -> Result<(), Problem> {
+    pub(super) async fn admit(&self, request: &Request, caller: &CallerHandle) -> Result<(), Problem> {
         let headers = request.headers();
         let host = text(headers, &HOST).or_else(|| request.uri().authority().map(Authority::as_str));
         let host = host.unwrap_or_default();
@@ -69,7 +69,7 @@ impl Rules {
             self.is_local
         } else {
             let command = headers.get(AUTHORIZATION).map(|header| login(header.as_bytes())).transpose()?;
-            let login = desk.begin(command).await?;
+            let login = caller.begin(command).await?;
             if !login.is_authorized {
                 return Err(Problem::no_password());
             }

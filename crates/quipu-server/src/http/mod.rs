@@ -53,7 +53,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tower_service::Service as _;
 
-use self::caller::{Caller, Desk};
+use self::caller::{Caller, CallerHandle};
 use self::endpoint::Endpoint;
 use self::guard::Rules;
 use self::problem::Problem;
@@ -71,7 +71,7 @@ const FULL: &[u8] =
     b"HTTP/1.1 503 Too Many Clients\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 
 /// An address that the server listens on.
-pub(crate) struct Entrance {
+pub(crate) struct HttpListener {
     listener: TcpListener,
     router: Router,
     rules: Rules,
@@ -94,8 +94,11 @@ fn endpoints() -> Vec<Endpoint> {
 
 /// Listens on the addresses. Also returns a line about each for the operator. `has_tls` is true if
 /// there is a certificate.
-pub(crate) async fn listen(http: &Http, has_tls: bool) -> Result<(Vec<Entrance>, Vec<String>), StartError> {
-    let (mut entrances, mut lines) = (Vec::new(), Vec::new());
+pub(crate) async fn listen(
+    http: &Http,
+    has_tls: bool,
+) -> Result<(Vec<HttpListener>, Vec<String>), StartError> {
+    let (mut http_listeners, mut lines) = (Vec::new(), Vec::new());
     let scheme = if has_tls { "https" } else { "http" };
     for (address, is_for_metrics) in [(http.address, false), (http.metrics, true)] {
         let Some(address) = address else { continue };
@@ -109,12 +112,12 @@ pub(crate) async fn listen(http: &Http, has_tls: bool) -> Result<(Vec<Entrance>,
         };
         lines.push(format!("http   {scheme}://{address}/{path}"));
         let rules = Rules { origins, is_for_metrics, is_local: address.ip().is_loopback() };
-        entrances.push(Entrance { listener, router: endpoint::router(&endpoints), rules });
+        http_listeners.push(HttpListener { listener, router: endpoint::router(&endpoints), rules });
     }
-    Ok((entrances, lines))
+    Ok((http_listeners, lines))
 }
 
-impl Entrance {
+impl HttpListener {
     /// Accepts connections for ever.
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let rules = Rc::new(self.rules);
@@ -153,12 +156,12 @@ async fn serve(
         return server.borrow_mut().global.clients.remove(&client);
     };
     let (sender, jobs) = mpsc::channel(1);
-    let desk = Desk(sender);
+    let caller = CallerHandle(sender);
     let respond = |request: hyper::Request<Incoming>| -> Responding {
-        let (rules, router, desk, client) =
-            (Rc::clone(&rules), router.clone(), desk.clone(), Rc::clone(&client));
+        let (rules, router, caller, client) =
+            (Rc::clone(&rules), router.clone(), caller.clone(), Rc::clone(&client));
         Box::pin(async move {
-            Ok(respond(&rules, router, desk, request.map(Body::new), limit, &client.buffers).await)
+            Ok(respond(&rules, router, caller, request.map(Body::new), limit, &client.buffers).await)
         })
     };
     let mut caller = Caller::new(server, &client);
@@ -220,7 +223,7 @@ async fn converse(
 async fn respond(
     rules: &Rules,
     mut router: Router,
-    desk: Desk,
+    caller: CallerHandle,
     request: hyper::Request<Body>,
     timeout: Duration,
     buffers: &Buffers,
@@ -230,10 +233,10 @@ async fn respond(
         if let Some(response) = Rules::preflight(&request) {
             return Ok(response);
         }
-        rules.admit(&request, &desk).await?;
+        rules.admit(&request, &caller).await?;
         let (mut head, body) = request.into_parts();
         head.extensions.insert(read_body(body, timeout, buffers).await?);
-        head.extensions.insert(desk);
+        head.extensions.insert(caller);
         let Ok(response) = router.call(hyper::Request::from_parts(head, Body::empty())).await;
         Ok(response)
     };

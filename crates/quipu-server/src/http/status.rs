@@ -49,18 +49,18 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
 }
 
 async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    call.desk.ask(|_| ()).await;
+    call.caller.ask(|_| ()).await;
     Ok(Json(State { status: "alive", warnings: Vec::new() }))
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    let refusal = call.desk.ask(|server| unreadiness(server));
+    let refusal = call.caller.ask(|server| unreadiness(server));
     match refusal.await {
         Some(error) => Err(Problem::of_reply(&error)),
         None => Ok(Json(State {
             status: "ready",
             warnings: call
-                .desk
+                .caller
                 .ask(|server| {
                     home_problems(&server.shards).into_iter().chain(shared_log_problem(server)).collect()
                 })
@@ -70,7 +70,7 @@ async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn read_metrics(call: Call, _: Nothing) -> Result<Metrics, Problem> {
-    Ok(Metrics(call.desk.ask(prometheus::text).await))
+    Ok(Metrics(call.caller.ask(prometheus::text).await))
 }
 
 /// The endpoint that describes all others.
