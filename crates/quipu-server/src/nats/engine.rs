@@ -46,7 +46,7 @@ const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add
 const TWIN: &str = "two sites have the same name: give each its own with --site";
 
 /// An answer, with its content.
-pub(crate) enum NatsAnswer {
+pub(crate) enum NatsReply {
     Appended(u64),
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
@@ -55,8 +55,8 @@ pub(crate) enum NatsAnswer {
     Trimmed,
 }
 
-impl NatsAnswer {
-    pub(crate) fn as_told(&self) -> EngineReply<'_> {
+impl NatsReply {
+    pub(crate) fn as_reply(&self) -> EngineReply<'_> {
         match self {
             Self::Appended(position) => EngineReply::Appended(*position),
             Self::Read(messages) => EngineReply::Read(messages),
@@ -225,14 +225,14 @@ impl Engine {
         site: NodeName,
         range: Option<Range>,
     ) -> Result<Self, NatsError> {
-        let (tell, events) = watch::channel(None);
+        let (sender, events) = watch::channel(None);
         let (mut name, servers) = parts(&settings.address);
         let family = name.clone();
         let directory = range.map(|_| format!("{name}.directory"));
         if let Some(Range { number, count }) = range {
             name = format!("{name}-{count}-{number}");
         }
-        let client = open(settings, &servers, site, tell).await?;
+        let client = open(settings, &servers, site, sender).await?;
         let context =
             |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
         let (first, context) = (context(TIMEOUT), context(MAX_WAIT));
@@ -310,21 +310,21 @@ impl Engine {
         self.traffic.wait(own).await
     }
 
-    pub(crate) async fn carry_out(&self, ask: EngineRequest) -> Result<NatsAnswer, NatsError> {
-        match ask {
+    pub(crate) async fn execute(&self, request: EngineRequest) -> Result<NatsReply, NatsError> {
+        match request {
             EngineRequest::Append(after, message) => {
-                self.append(after, message).await.map(NatsAnswer::Appended)
+                self.append(after, message).await.map(NatsReply::Appended)
             }
-            EngineRequest::Read(after) => self.read(after).await.map(NatsAnswer::Read),
-            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(NatsAnswer::Part),
-            EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsAnswer::Part),
-            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsAnswer::Saved),
+            EngineRequest::Read(after) => self.read(after).await.map(NatsReply::Read),
+            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(NatsReply::Part),
+            EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsReply::Part),
+            EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsReply::Saved),
             EngineRequest::Trim(before) => {
                 let purge = self.stream.purge().sequence(before);
                 self.traffic
                     .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
                     .await?;
-                Ok(NatsAnswer::Trimmed)
+                Ok(NatsReply::Trimmed)
             }
         }
     }

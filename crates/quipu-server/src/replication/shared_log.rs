@@ -126,12 +126,12 @@ async fn carry_out(
     request: EngineRequest,
 ) -> Result<(), NatsError> {
     let is_append = matches!(request, EngineRequest::Append(..));
-    let answer = session.engine.carry_out(request).await?;
+    let answer = session.engine.execute(request).await?;
     // The other sites would take what is only in memory for saved. Appends go on, so that a home can be moved away.
     while shard.get()?.wal.disk().has_problem() && !is_append {
         sleep(TICK).await;
     }
-    Ok(reply(&shard, answer.as_told()).await?)
+    Ok(reply(&shard, answer.as_reply()).await?)
 }
 
 /// Passes a reply of the engine to the site.
