@@ -83,7 +83,7 @@ impl WaitFor {
                 out.error(&format!("ERR cannot save: {problem}"))
             }
             Self::Saved(_) => out.status("OK"),
-            Self::Independent(progress) => out.status(&progress.farewell()),
+            Self::Independent(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.

@@ -134,7 +134,7 @@ impl FollowProgress {
     }
 
     /// Returns the reply to `REPLICAOF NO ONE` after the end. It is `OK` only if nothing is missing.
-    pub(crate) fn farewell(&self) -> String {
+    pub(crate) fn final_status(&self) -> String {
         let summary = lock(&self.summary);
         let (keys, missing) = (summary.keys, self.end.load(Relaxed).saturating_sub(self.offset()));
         let (mut problems, has_failed) = (Vec::new(), self.has_failed.load(Relaxed));

@@ -132,7 +132,7 @@ impl Migration {
     pub(crate) fn write_info(&self, evicting_peers: u64, text: &mut String) -> fmt::Result {
         write!(text, "evicting_peers:{evicting_peers}\r\nevicting_peers_removed_keys:{}\r\n", self.removed)?;
         let Some(Following { source, progress, .. }) = &self.last else { return Ok(()) };
-        write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.farewell())
+        write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.final_status())
     }
 }
 

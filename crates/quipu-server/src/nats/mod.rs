@@ -105,14 +105,14 @@ impl NatsSession {
 
     /// Ends all tunnels and the session, so that the other sites notice at once that this one stops.
     pub(crate) async fn leave(&self) {
-        let farewell = async {
+        let close_tunnels = async {
             for there in self.tunnels.take() {
                 self.engine.client.publish(there, Vec::new().into()).await.ok()?;
             }
             self.engine.client.flush().await.ok()
         };
         // Otherwise silence ends the links.
-        let _ = timeout(SHORT_TIMEOUT, farewell).await;
+        let _ = timeout(SHORT_TIMEOUT, close_tunnels).await;
         self.finish();
     }
 }
