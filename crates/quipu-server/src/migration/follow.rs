@@ -88,7 +88,7 @@ impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
         self.told = steady();
         match self.progress.stage() {
-            Stage::Follows => {
+            Stage::Streaming => {
                 request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
             }
             _ => self.stream.write_all(b"\n"),
@@ -101,13 +101,13 @@ impl Read for RedisLink {
         let begin = steady();
         loop {
             let stage = self.progress.stage();
-            if stage != Stage::Connects && steady() >= self.told + PAUSE {
+            if stage != Stage::Connecting && steady() >= self.told + PAUSE {
                 self.heartbeat()?;
             }
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
-                Err(error) if is_timeout(&error) && stage != Stage::Follows && steady() < begin + SILENCE => {
-                }
+                Err(error)
+                    if is_timeout(&error) && stage != Stage::Streaming && steady() < begin + SILENCE => {}
                 Err(error) => return Err(error),
                 Ok(length) => {
                     self.progress.heard.store(steady(), Relaxed);
@@ -150,7 +150,7 @@ impl Follower {
             };
             self.progress.cut();
             *lock(&self.progress.problem) = problem;
-            self.progress.set(Stage::Connects);
+            self.progress.set(Stage::Connecting);
             self.finish(&mut import)?;
             import.count_evicted()?;
             park_timeout(Duration::from_millis(PAUSE));
@@ -254,7 +254,7 @@ impl Follower {
         if is_again {
             import.start_again()?;
         }
-        self.progress.set(Stage::Snapshots);
+        self.progress.set(Stage::Syncing);
         // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
@@ -289,7 +289,7 @@ impl Follower {
     fn execute(&mut self, import: &mut Import, input: &mut Input<RedisLink>) -> Result<(), LinkEnd> {
         self.finish(import)?;
         lock(&self.progress.problem).clear();
-        self.progress.set(Stage::Follows);
+        self.progress.set(Stage::Streaming);
         input.source().heartbeat()?;
         let begin = self.arrived.wrapping_sub(input.place());
         let (mut batch, mut finished, mut counted) = (Batch::default(), steady(), steady());

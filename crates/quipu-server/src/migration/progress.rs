@@ -21,9 +21,9 @@ const RESUME: u64 = 5000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Stage {
-    Connects,
-    Snapshots,
-    Follows,
+    Connecting,
+    Syncing,
+    Streaming,
     /// The thread has given up, or was told to end.
     Ended,
 }
@@ -82,9 +82,9 @@ impl FollowProgress {
 
     pub(crate) fn stage(&self) -> Stage {
         match self.stage.load(Relaxed) {
-            0 => Stage::Connects,
-            1 => Stage::Snapshots,
-            2 => Stage::Follows,
+            0 => Stage::Connecting,
+            1 => Stage::Syncing,
+            2 => Stage::Streaming,
             _ => Stage::Ended,
         }
     }
@@ -97,10 +97,10 @@ impl FollowProgress {
     /// Writes the lines of `INFO` about it.
     pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
         let stage = self.stage();
-        let link = if stage == Stage::Follows { "up" } else { "down" };
+        let link = if stage == Stage::Streaming { "up" } else { "down" };
         let heard = steady().saturating_sub(self.heard.load(Relaxed)) / 1000;
         write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{heard}\r\n")?;
-        let (snapshots, offset) = (u8::from(stage == Stage::Snapshots), self.offset());
+        let (snapshots, offset) = (u8::from(stage == Stage::Syncing), self.offset());
         write!(
             text,
             "master_sync_in_progress:{snapshots}\r\nslave_repl_offset:{offset}\r\nslave_read_only:0\r\n"
@@ -169,12 +169,12 @@ impl FollowProgress {
             let is_same = history.is_none() || *lock(&self.history) == *history;
             self.end.store(if is_same { *end } else { 0 }, Relaxed);
             match self.stage() {
-                Stage::Follows if is_same && self.offset() >= *end => return Some(true),
-                Stage::Follows if is_same => linked = steady(),
-                Stage::Snapshots => linked = steady(),
-                Stage::Connects | Stage::Follows if steady() < linked + RESUME => {}
-                Stage::Follows => return None,
-                Stage::Connects | Stage::Ended => break,
+                Stage::Streaming if is_same && self.offset() >= *end => return Some(true),
+                Stage::Streaming if is_same => linked = steady(),
+                Stage::Syncing => linked = steady(),
+                Stage::Connecting | Stage::Streaming if steady() < linked + RESUME => {}
+                Stage::Streaming => return None,
+                Stage::Connecting | Stage::Ended => break,
             }
             park_timeout(SHORT);
         }

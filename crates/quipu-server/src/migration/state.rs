@@ -90,7 +90,7 @@ impl Migration {
         let problem = progress.problem();
         if !problem.is_empty() {
             logger.link_state(&source, &problem);
-        } else if stage == Stage::Follows {
+        } else if stage == Stage::Streaming {
             logger.link_state(&source, IN_SYNC);
         }
         for (reason, left_out) in &lock(&progress.summary).left_out {

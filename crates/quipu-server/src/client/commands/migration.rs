@@ -139,9 +139,9 @@ pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         }
         Some(Following { source, progress, .. }) => {
             let state = match progress.stage() {
-                Stage::Connects | Stage::Ended => "connect",
-                Stage::Snapshots => "sync",
-                Stage::Follows => "connected",
+                Stage::Connecting | Stage::Ended => "connect",
+                Stage::Syncing => "sync",
+                Stage::Streaming => "connected",
             };
             ((source.host.clone(), source.port), state, progress.offset())
         }
