@@ -25,20 +25,20 @@ pub fn import_files(
     paths: &[PathBuf],
     progress: ReadProgress<'_>,
 ) -> Result<(), ImportError> {
-    let mut histories: Vec<Vec<PathBuf>> = Vec::new();
+    let mut datasets: Vec<Vec<PathBuf>> = Vec::new();
     for path in paths {
         let files = files(path).map_err(|error| ImportError::File(path.clone(), error.into()))?;
-        match histories.last_mut() {
-            Some(history) if has_only_commands(path) => history.extend(files),
-            _ => histories.push(files),
+        match datasets.last_mut() {
+            Some(dataset) if has_only_commands(path) => dataset.extend(files),
+            _ => datasets.push(files),
         }
     }
     let mut done = 0;
-    for files in &histories {
-        let mut history =
-            History { import, scratch: None, has_commands: false, has_snapshot: false, progress, done };
-        let result = history.import(files);
-        done = history.done;
+    for files in &datasets {
+        let mut dataset =
+            Dataset { import, scratch: None, has_commands: false, has_snapshot: false, progress, done };
+        let result = dataset.import(files);
+        done = dataset.done;
         if let Err(Some(lost @ ImportError::Server(_))) = result {
             return Err(lost);
         }
@@ -105,7 +105,7 @@ fn listed(manifest: &str) -> io::Result<Vec<String>> {
 }
 
 /// The import of files that together have the content of one Redis.
-struct History<'a, 'b> {
+struct Dataset<'a, 'b> {
     import: &'a mut Import,
     /// The import that replays the commands, if the server cannot.
     scratch: Option<Import>,
@@ -117,7 +117,7 @@ struct History<'a, 'b> {
     done: u64,
 }
 
-impl History<'_, '_> {
+impl Dataset<'_, '_> {
     fn import(&mut self, files: &[PathBuf]) -> ImportStep {
         let is_aof = |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
         if let Some(first) = files.first().filter(is_aof) {

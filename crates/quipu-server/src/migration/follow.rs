@@ -216,13 +216,14 @@ impl Follower {
             // Not every server knows all of them.
             let _ = answer(&mut input)?;
         }
-        let known = lock(&self.progress.history).clone().map(|name| (name, (self.arrived + 1).to_string()));
+        let known =
+            lock(&self.progress.replication_id).clone().map(|name| (name, (self.arrived + 1).to_string()));
         let is_resumed = known.is_some();
         let (name, from) = known.unwrap_or_else(|| ("?".to_owned(), "-1".to_owned()));
         request(&mut output, &["PSYNC", &name, &from])?;
         let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
         let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
-        let history = match reply.split(' ').collect::<Vec<_>>()[..] {
+        let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
                 input = self.snapshot(import, input)?;
@@ -233,7 +234,7 @@ impl Follower {
             ["CONTINUE", name] if is_resumed => name.to_owned(),
             _ => return Err(unknown()),
         };
-        *lock(&self.progress.history) = Some(history);
+        *lock(&self.progress.replication_id) = Some(replication_id);
         self.execute(import, &mut input)
     }
 
@@ -243,14 +244,14 @@ impl Follower {
         import: &mut Import,
         mut input: Input<RedisLink>,
     ) -> Result<Input<RedisLink>, LinkEnd> {
-        let is_again = lock(&self.progress.history).is_some() || import.summary().keys > 0;
+        let is_again = lock(&self.progress.replication_id).is_some() || import.summary().keys > 0;
         if is_again && self.progress.has_writes.load(Relaxed) {
             return Err(LinkEnd::Final(
                 "the link was lost for too long, and a new snapshot would undo what clients have written at this site or another one".to_owned(),
             ));
         }
         self.progress.is_whole.store(false, Relaxed);
-        *lock(&self.progress.history) = None;
+        *lock(&self.progress.replication_id) = None;
         if is_again {
             import.start_again()?;
         }

@@ -44,7 +44,7 @@ pub(crate) struct FollowProgress {
     /// True if clients have written here since the snapshot began, or another site has changed something.
     pub(crate) has_writes: AtomicBool,
     /// The replication ID of the Redis, to which the offsets refer.
-    pub(crate) history: Mutex<Option<String>>,
+    pub(crate) replication_id: Mutex<Option<String>>,
     /// The place in the changes of the Redis up to which they are executed here, in bytes.
     pub(crate) offset: AtomicU64,
     /// The place up to which the thread must come before it ends, if it is known.
@@ -163,10 +163,10 @@ impl FollowProgress {
 
     /// Waits until the changes up to an offset of a history are executed here. Returns false if the link stays lost, and `None` if it
     /// has another history.
-    fn wait_for(&self, (history, end): &(Option<String>, u64)) -> Option<bool> {
+    fn wait_for(&self, (replication_id, end): &(Option<String>, u64)) -> Option<bool> {
         let mut linked = steady();
         while !self.stops.load(Relaxed) {
-            let is_same = history.is_none() || *lock(&self.history) == *history;
+            let is_same = replication_id.is_none() || *lock(&self.replication_id) == *replication_id;
             self.end.store(if is_same { *end } else { 0 }, Relaxed);
             match self.stage() {
                 Stage::Streaming if is_same && self.offset() >= *end => return Some(true),

@@ -46,14 +46,14 @@ impl Source {
         let mut input = Input::new(output.try_clone().ok()?);
         self.log_in(&mut input, &mut output).map_err(|error| *refusal = error).ok()?;
         request(&mut output, &["INFO", "replication"]).ok()?;
-        let mut history = None;
+        let mut replication_id = None;
         loop {
             let line = std::str::from_utf8(input.line().ok()??).ok()?;
             if let Some(id) = line.strip_prefix("master_replid:") {
-                history = Some(id.to_owned());
+                replication_id = Some(id.to_owned());
             }
             if let Some(offset) = line.strip_prefix("master_repl_offset:") {
-                return Some((history, offset.parse().ok()?));
+                return Some((replication_id, offset.parse().ok()?));
             }
             if let Some(error) = line.strip_prefix('-') {
                 error.clone_into(refusal);
