@@ -63,7 +63,7 @@ impl From<io::Error> for ImportError {
 }
 
 /// A command whose reply has not arrived.
-enum Sent {
+enum Pending {
     /// The beginning of a key.
     Key(Vec<u8>),
     /// More of a key.
@@ -75,7 +75,7 @@ enum Sent {
     /// A command without which the import cannot continue.
     Required,
     /// A command whose reply the caller examines.
-    Question,
+    Query,
 }
 
 /// The receiver of the commands.
@@ -89,10 +89,10 @@ enum Receiver {
 pub struct Import {
     receiver: Receiver,
     /// The commands without a reply, with their sizes, and the sum of these.
-    sent: VecDeque<(Sent, usize)>,
+    pending: VecDeque<(Pending, usize)>,
     bytes: usize,
     /// The commands that the server has queued for `EXEC`.
-    queued: Vec<Sent>,
+    queued: Vec<Pending>,
     latest: Reply,
     /// True if keys that exist are replaced.
     replaces: bool,
@@ -118,7 +118,7 @@ impl Import {
         let mut import = Self::to(Receiver::Server(Pipe::new(server)?), replaces);
         if let Some(password) = password.filter(|password| !password.is_empty()) {
             // A server without a password refuses it, and accepts all other commands.
-            import.send(&[b"AUTH", password.as_bytes()], Sent::Question)?;
+            import.send(&[b"AUTH", password.as_bytes()], Pending::Query)?;
         }
         import.ask(&[b"PING"])?;
         import.evicted = import.evictions()?;
@@ -133,7 +133,7 @@ impl Import {
     fn to(receiver: Receiver, replaces: bool) -> Self {
         Self {
             receiver,
-            sent: VecDeque::new(),
+            pending: VecDeque::new(),
             bytes: 0,
             queued: Vec::new(),
             latest: Reply::Null,
@@ -185,7 +185,7 @@ impl Import {
 
     /// Sends a command, and waits for its reply.
     pub(super) fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
-        self.send(args, Sent::Question)?;
+        self.send(args, Pending::Query)?;
         self.finish()?;
         Ok(std::mem::replace(&mut self.latest, Reply::Null))
     }
@@ -202,14 +202,14 @@ impl Import {
     /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
     pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
         (self.is_replaying, self.database) = (true, 0);
-        self.send(&[REPLAY, b"BEGIN"], Sent::Required)?;
+        self.send(&[REPLAY, b"BEGIN"], Pending::Required)?;
         self.finish()
     }
 
     /// Waits until the server has released the TTLs.
     pub(super) fn end_replay(&mut self) -> Result<(), ImportError> {
         while self.is_replaying {
-            self.send(&[REPLAY, b"END"], Sent::Required)?;
+            self.send(&[REPLAY, b"END"], Pending::Required)?;
             self.finish()?;
             self.is_replaying = self.latest == Reply::Integer(1);
         }
@@ -218,10 +218,10 @@ impl Import {
 
     /// Removes all keys, and forgets what was left out of them.
     pub(super) fn start_again(&mut self) -> Result<(), ImportError> {
-        self.send(&[REPLAY, b"0", b"FLUSHALL"], Sent::Required)?;
+        self.send(&[REPLAY, b"0", b"FLUSHALL"], Pending::Required)?;
         self.finish()?;
         if self.summary.libraries > 0 {
-            self.send(&[b"FUNCTION", b"FLUSH"], Sent::Required)?;
+            self.send(&[b"FUNCTION", b"FLUSH"], Pending::Required)?;
         }
         (self.summary, self.evicted) = (Summary::default(), self.evictions()?);
         Ok(())
@@ -238,7 +238,7 @@ impl Import {
             Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
             Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
             Item::Value(chunk) => self.add_key(chunk, version),
-            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Sent::Library),
+            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Pending::Library),
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
                 if self.takes(&name) {
@@ -268,7 +268,7 @@ impl Import {
         let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
         let args: [&[u8]; 6] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
         let args = &args[..if self.replaces { 6 } else { 5 }];
-        self.send_to(chunk.database, args, Sent::Key(chunk.key.clone()))?;
+        self.send_to(chunk.database, args, Pending::Key(chunk.key.clone()))?;
         if chunk.has_more {
             self.finish()?;
             self.has_begun = !matches!(self.latest, Reply::Error(_));
@@ -303,13 +303,13 @@ impl Import {
         };
         if !args.is_empty() {
             let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
-            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
+            self.send_to(chunk.database, &args, Pending::More(chunk.key.clone()))?;
         }
         if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
             // If the key has expired meanwhile, this chunk has created it again without a TTL.
             let expiry = expiry.to_string();
             let args: [&[u8]; 3] = [b"PEXPIREAT", &chunk.key, expiry.as_bytes()];
-            self.send_to(chunk.database, &args, Sent::More(chunk.key.clone()))?;
+            self.send_to(chunk.database, &args, Pending::More(chunk.key.clone()))?;
         }
         Ok(())
     }
@@ -318,13 +318,13 @@ impl Import {
     pub(super) fn run(&mut self, commands: &[Texts]) -> Result<(), ImportError> {
         let is_transaction = commands.len() > 1;
         if is_transaction {
-            self.send(&[b"MULTI"], Sent::Required)?;
+            self.send(&[b"MULTI"], Pending::Required)?;
         }
         for command in commands {
             self.run_one(&command.iter().collect::<Vec<_>>())?;
         }
         if is_transaction {
-            self.send(&[b"EXEC"], Sent::Exec)?;
+            self.send(&[b"EXEC"], Pending::Exec)?;
         }
         Ok(())
     }
@@ -355,17 +355,19 @@ impl Import {
             }
             // No key is in that database.
             b"flushdb" if self.database >= DATABASES as u64 => Ok(()),
-            b"flushall" | b"swapdb" => self.send_to(0, args, Sent::Command(label())),
-            b"function" | b"script" => self.send(args, Sent::Command(label())),
+            b"flushall" | b"swapdb" => self.send_to(0, args, Pending::Command(label())),
+            b"function" | b"script" => self.send(args, Pending::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
-            b"publish" if args.len() == 3 && self.takes(args[1]) => self.send(args, Sent::Command(label())),
+            b"publish" if args.len() == 3 && self.takes(args[1]) => {
+                self.send(args, Pending::Command(label()))
+            }
             // These change no data.
             b"ping" | b"replconf" | b"publish" | b"spublish" => Ok(()),
             _ if self.database >= DATABASES as u64 && !self.takes(key) => Ok(()),
             _ if !self.has_database(self.database, key) => Ok(()),
             b"eval" | b"evalsha" if !self.takes(key) => Ok(()),
-            b"eval" | b"evalsha" => self.send_plain(self.database, args, Sent::Command(label())),
-            _ => self.send_to(self.database, args, Sent::Command(label())),
+            b"eval" | b"evalsha" => self.send_plain(self.database, args, Pending::Command(label())),
+            _ => self.send_to(self.database, args, Pending::Command(label())),
         }
     }
 
@@ -383,26 +385,26 @@ impl Import {
     }
 
     /// Sends a command for a database.
-    fn send_to(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+    fn send_to(&mut self, database: u64, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
         if !self.is_replaying {
-            return self.send_plain(database, args, about);
+            return self.send_plain(database, args, kind);
         }
-        self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), about)
+        self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), kind)
     }
 
     /// Does the same as an ordinary client.
-    fn send_plain(&mut self, database: u64, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
+    fn send_plain(&mut self, database: u64, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
         if self.selected != database {
             if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
-                return self.note(about, Reply::Error(error));
+                return self.note(kind, Reply::Error(error));
             }
             self.selected = database;
         }
-        self.send(args, about)
+        self.send(args, kind)
     }
 
-    fn send(&mut self, args: &[&[u8]], about: Sent) -> Result<(), ImportError> {
-        while self.sent.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
+    fn send(&mut self, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
+        while self.pending.len() >= MAX_COMMANDS || self.bytes >= MAX_BYTES {
             self.receive()?;
         }
         match &mut self.receiver {
@@ -410,51 +412,51 @@ impl Import {
             Receiver::Scratch(scratch) => scratch.send(args),
         }
         let size = args.iter().map(|arg| arg.len()).sum();
-        self.sent.push_back((about, size));
+        self.pending.push_back((kind, size));
         self.bytes += size;
         Ok(())
     }
 
     /// Reads a reply. Returns false if there is one to every command.
     fn receive(&mut self) -> Result<bool, ImportError> {
-        let Some((about, size)) = self.sent.pop_front() else { return Ok(false) };
+        let Some((kind, size)) = self.pending.pop_front() else { return Ok(false) };
         self.bytes -= size;
         let reply = match &mut self.receiver {
             Receiver::Server(pipe) => pipe.receive()?,
             Receiver::Scratch(scratch) => scratch.receive(),
         };
-        self.note(about, reply).map(|()| true)
+        self.note(kind, reply).map(|()| true)
     }
 
     /// Counts the result of a command.
-    fn note(&mut self, about: Sent, reply: Reply) -> Result<(), ImportError> {
-        match (about, &reply) {
+    fn note(&mut self, kind: Pending, reply: Reply) -> Result<(), ImportError> {
+        match (kind, &reply) {
             (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
                 return Err(ImportError::Refused(error.clone()));
             }
-            (about, Reply::Status(status)) if status == "QUEUED" => self.queued.push(about),
-            (Sent::Exec, _) => {
-                for (at, about) in std::mem::take(&mut self.queued).into_iter().enumerate() {
+            (kind, Reply::Status(status)) if status == "QUEUED" => self.queued.push(kind),
+            (Pending::Exec, _) => {
+                for (at, kind) in std::mem::take(&mut self.queued).into_iter().enumerate() {
                     let part = match &reply {
                         Reply::Array(parts) if at < parts.len() => parts[at].clone(),
                         Reply::Error(error) => Reply::Error(error.clone()),
                         _ => Reply::Error("the transaction has not run".to_owned()),
                     };
-                    self.note(about, part)?;
+                    self.note(kind, part)?;
                 }
             }
-            (Sent::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
-            (Sent::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
+            (Pending::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
+            (Pending::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
                 self.leave_out("already there (use --replace)", &key);
             }
-            (Sent::Key(name) | Sent::More(name) | Sent::Command(name), Reply::Error(error)) => {
+            (Pending::Key(name) | Pending::More(name) | Pending::Command(name), Reply::Error(error)) => {
                 self.leave_out(error, &name);
             }
-            (Sent::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
-            (Sent::Key(_), _) => self.summary.keys += 1,
-            (Sent::Library, _) => self.summary.libraries += 1,
-            (Sent::Command(_), _) => self.summary.commands += 1,
-            (Sent::More(_) | Sent::Required | Sent::Question, _) => {}
+            (Pending::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
+            (Pending::Key(_), _) => self.summary.keys += 1,
+            (Pending::Library, _) => self.summary.libraries += 1,
+            (Pending::Command(_), _) => self.summary.commands += 1,
+            (Pending::More(_) | Pending::Required | Pending::Query, _) => {}
         }
         self.latest = reply;
         Ok(())
