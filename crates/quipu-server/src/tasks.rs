@@ -8,6 +8,7 @@
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -55,6 +56,11 @@ pub(crate) fn spawn_thread(work: impl FnOnce() + Send + 'static) {
         let _guard = ExitOnPanic;
         work();
     });
+}
+
+/// Locks a mutex, even if a thread has panicked with it.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct ExitOnPanic;

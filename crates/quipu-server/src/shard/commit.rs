@@ -14,7 +14,6 @@ use crate::clock::{now, steady};
 use crate::config::{Config, Fsync};
 use crate::logging::Level;
 use crate::registry::outgoing::Outgoing;
-use crate::storage::compaction::Chore;
 use crate::storage::disk::DiskProgress;
 use crate::storage::wal::FileWal;
 
@@ -173,15 +172,13 @@ impl Shard {
             // The receivers live as long as the shard's tasks.
             Effect::Dial(address) => _ = self.dials.send(address),
             Effect::SharedLog(request) => _ = self.engine_requests.send(request),
-            Effect::Snapshot(SnapshotStep::Begin) => {
-                self.wal.disk().keep(Chore::BeginSnapshot);
-                self.request_commit();
+            Effect::Snapshot(step) => {
+                if matches!(step, SnapshotStep::Begin) {
+                    self.request_commit();
+                }
+                self.wal.disk().save_snapshot(step);
             }
-            Effect::Snapshot(SnapshotStep::Part(part)) => self.wal.disk().keep(Chore::SnapshotPart(part)),
-            Effect::Snapshot(SnapshotStep::End(position)) => {
-                self.wal.disk().keep(Chore::EndSnapshot(position))
-            }
-            Effect::DropWalBefore(position) => self.wal.forget(position),
+            Effect::DropWalBefore(position) => self.wal.drop_before(position),
             Effect::Confirmed => {
                 self.release_replies(&global.config);
                 self.confirmed.send_replace(());
@@ -248,9 +245,9 @@ impl Shard {
         self.log_clock_events();
         // Keys that have just expired are reported before they are removed.
         self.report_expired(global);
-        let disk = self.wal.disk();
-        if let Some(ended) = disk.ended().filter(|ended| self.last_snapshot != Some(*ended)) {
-            let size = disk.last_snapshot().filter(|saved| *saved >= ended).map(|_| disk.snapshot_size());
+        let snapshots = self.wal.disk().snapshots();
+        if let Some(ended) = snapshots.ended.filter(|ended| self.last_snapshot != Some(*ended)) {
+            let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
             self.last_snapshot = Some(ended);
             self.step(global, Input::SnapshotSaved(ended, size));
         }

@@ -186,6 +186,7 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
 fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
     let shard = server.shards.first();
     let disk = shard.wal.disk();
+    let snapshots = disk.snapshots();
     let bytes = shard.wal.end() - shard.wal.begin();
     numbers(
         text,
@@ -197,7 +198,7 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
             ("aof_enabled", 1),
             ("aof_rewrite_in_progress", shard.site.is_snapshotting().into()),
             ("aof_current_size", bytes),
-            ("aof_base_size", disk.snapshot_size()),
+            ("aof_base_size", snapshots.size),
             // Everything that was acknowledged is in the log.
             ("rdb_last_save_time", shard.saves.last()),
             ("rdb_changes_since_last_save", 0),
@@ -207,7 +208,7 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
     let problem = disk.problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
     write!(text, "aof_last_write_status:{}\r\n", status(problem.is_some()))?;
-    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(disk.last_snapshot() < disk.ended()))?;
+    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(snapshots.completed < snapshots.ended))?;
     let saved = status(shard.saves.problem().is_some());
     write!(text, "rdb_last_bgsave_status:{saved}\r\nlog_problem:{}\r\n", problem.unwrap_or_default())
 }

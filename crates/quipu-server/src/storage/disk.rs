@@ -1,44 +1,58 @@
 //! The threads that write to the disk. Clients are served while they wait.
 //!
-//! One thread writes the WAL. A second one makes snapshots of the content and deletes old files, so that records of the WAL
+//! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the WAL
 //! never wait behind a snapshot. [`quipu_site::data_dir`] has the rules of what may be confirmed.
 //!
 //! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main thread
 //! therefore appends to the WAL itself while the threads have nothing to do.
 
-mod worker;
+mod compactor;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::thread::{JoinHandle, spawn};
+use std::time::{Duration, Instant};
 
-use quipu_site::data_dir::WalWriter;
+use quipu_site::SnapshotStep;
+use quipu_site::data_dir::{Synced, WalWriter};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use self::worker::Worker;
+use self::compactor::{Compactor, CompactorJob};
+use crate::clock::instant;
 use crate::config::Fsync;
-use crate::storage::compaction::{Chore, Housekeeper};
 use crate::storage::files::Directory;
-use crate::tasks::spawn_thread;
+use crate::tasks::{lock, spawn_thread};
 
 /// Time for which a server that stops waits for a disk that refuses writes.
-const TIMEOUT: Duration = Duration::from_secs(4);
+const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Interval at which the thread looks whether a sync is due. With `--fsync always`, changes of other sites also wait this
+/// Interval at which the thread checks whether a sync is due. With `--fsync always`, changes of other sites also wait this
 /// long for a sync, because their authors have them on disk.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of bytes that the main thread writes itself.
-const SHORT: usize = 256 << 10;
+const MAX_INLINE_WRITE: usize = 256 << 10;
 
-/// Maximum number of parts of a snapshot that may wait for the disk.
-const PARTS: u64 = 4;
+/// Maximum number of chunks of a snapshot that may wait for the disk.
+const MAX_QUEUED_CHUNKS: u64 = 4;
+
+/// Delay before a failed write is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Interval of syncs with `--fsync everysec`.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Number of unsynced bytes at which a sync begins in any case. They are kept in memory.
+const SYNC_AFTER: u64 = 8 << 20;
+
+/// Number of unsynced bytes at which writing waits for the sync.
+const MAX_UNSYNCED: u64 = 64 << 20;
 
 /// A job for the thread that writes the WAL.
-pub(crate) enum DiskJob {
+enum DiskJob {
     /// Append these records. With `--fsync always`, the flag says that a client waits for the sync.
     Append(Vec<u8>, bool),
     /// Sync everything, regardless of the configuration, and confirm it.
@@ -49,7 +63,7 @@ pub(crate) enum DiskJob {
 #[derive(Clone)]
 pub(crate) struct Disk {
     jobs: Sender<DiskJob>,
-    chores: Sender<Chore>,
+    compactor_jobs: Sender<CompactorJob>,
     state: Arc<DiskState>,
     progress: watch::Receiver<DiskProgress>,
     fsync: Fsync,
@@ -66,45 +80,53 @@ pub(crate) struct DiskProgress {
     pub(crate) is_stuck: bool,
 }
 
+/// The results of the snapshots since the start.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SnapshotResults {
+    /// The position up to which the newest complete snapshot covers the WAL.
+    pub(crate) completed: Option<u64>,
+    /// The size of the newest complete snapshot in bytes, or 0.
+    pub(crate) size: u64,
+    /// The position of the newest snapshot that has ended, complete or not.
+    pub(crate) ended: Option<u64>,
+}
+
 /// The state that all threads share.
-pub(crate) struct DiskState {
+struct DiskState {
     writer: Mutex<WalWriter<Directory>>,
+    progress: watch::Sender<DiskProgress>,
     /// Positions up to which the WAL was handed over, written, and synced.
     sent: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
     /// The memory of the writer in bytes.
     memory: AtomicU64,
-    /// The positions at which the files of the WAL begin, ascending.
-    segments: Mutex<Vec<u64>>,
-    /// One more than the position up to which the newest complete snapshot covers the WAL, or 0.
-    pub(crate) last_snapshot: AtomicU64,
-    /// The size of that copy in bytes, or 0 if none was made since the start.
-    pub(crate) snapshot_size: AtomicU64,
-    /// The same position for the newest snapshot that ended, complete or not.
-    pub(crate) ended: AtomicU64,
-    /// Number of parts of the snapshot that wait for the disk.
-    pub(crate) parts: AtomicU64,
-    problem: Mutex<Option<String>>,
-    /// Errors that the operator was not told about yet, and the number of all errors.
-    warnings: Mutex<Vec<String>>,
-    errors: AtomicU64,
+    status: Mutex<DiskStatus>,
     /// True from [`Disk::sync_once`] until the thread begins that sync.
     has_sync_request: AtomicBool,
-    /// True while there is a problem.
+    /// True while the status has a problem. Every write command checks this, so it takes no lock.
     has_problem: AtomicBool,
     /// Number of jobs that are not done, and of syncs that are running.
-    pub(crate) busy: AtomicU64,
-    pub(crate) tell: watch::Sender<DiskProgress>,
+    busy: AtomicU64,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// The part of the shared state that commands do not read. Its lock is never held during I/O.
+#[derive(Default)]
+struct DiskStatus {
+    /// The positions at which the segments of the WAL begin, ascending.
+    segments: Vec<u64>,
+    snapshots: SnapshotResults,
+    /// Number of chunks of the snapshot that wait for the disk.
+    queued_chunks: u64,
+    problem: Option<String>,
+    /// Errors that are not logged yet, and the number of all errors.
+    warnings: Vec<String>,
+    errors: u64,
 }
 
 impl DiskState {
-    /// Calls a function with the writer, and notes the writer's progress.
-    pub(crate) fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
+    /// Calls a function with the writer, and publishes the writer's progress.
+    fn write<T>(&self, work: impl FnOnce(&mut WalWriter<Directory>) -> T) -> T {
         let mut writer = lock(&self.writer);
         let result = work(&mut writer);
         self.written.store(writer.written(), Ordering::Relaxed);
@@ -114,18 +136,22 @@ impl DiskState {
     }
 
     /// Counts an error, and queues a message for the operator unless it is queued already.
-    pub(crate) fn warn(&self, text: String) {
-        self.errors.fetch_add(1, Ordering::Relaxed);
-        let mut warnings = lock(&self.warnings);
-        if !warnings.contains(&text) {
-            warnings.push(text);
+    fn warn(&self, text: String) {
+        let mut status = lock(&self.status);
+        status.errors += 1;
+        if !status.warnings.contains(&text) {
+            status.warnings.push(text);
         }
     }
 
-    /// Notes which files the WAL has.
-    pub(crate) fn publish_segments(&self) {
+    fn publish_segments(&self) {
         let segments = lock(&self.writer).segments().to_vec();
-        *lock(&self.segments) = segments;
+        lock(&self.status).segments = segments;
+    }
+
+    fn set_problem(&self, problem: Option<String>) {
+        self.has_problem.store(problem.is_some(), Ordering::Relaxed);
+        lock(&self.status).problem = problem;
     }
 }
 
@@ -137,18 +163,30 @@ impl Disk {
         fsync: Fsync,
         problem: Option<&io::Error>,
     ) -> Self {
-        let ((jobs, inbox), (chores, chore)) = (channel(), channel());
-        let (end, directory) = (writer.end(), writer.files().clone());
-        let (tell, progress) = watch::channel(DiskProgress { done: end, ..DiskProgress::default() });
-        let state = Arc::new(DiskState::new(writer, tell));
+        let (jobs, inbox) = channel();
+        let (compactor_jobs, compactor_inbox) = channel();
+        let directory = writer.files().clone();
+        let (sender, progress) =
+            watch::channel(DiskProgress { done: writer.end(), ..DiskProgress::default() });
+        let state = Arc::new(DiskState {
+            progress: sender,
+            sent: writer.end().into(),
+            written: writer.written().into(),
+            synced: writer.synced().into(),
+            memory: AtomicU64::default(),
+            status: Mutex::default(),
+            has_sync_request: AtomicBool::default(),
+            has_problem: AtomicBool::default(),
+            busy: AtomicU64::default(),
+            writer: Mutex::new(writer),
+        });
+        state.publish_segments();
+        state.set_problem(problem.map(ToString::to_string));
         let worker = Worker::new(Arc::clone(&state), fsync);
-        if let Some(problem) = problem {
-            worker.set_problem(Some(problem.to_string()));
-        }
         spawn_thread(move || worker.run(&inbox));
-        let housekeeper = Housekeeper::new(directory, snapshot, Arc::clone(&state), jobs.clone());
-        spawn_thread(move || housekeeper.run(&chore));
-        let disk = Self { jobs, chores, state, progress, fsync };
+        let disk = Self { jobs, compactor_jobs, state, progress, fsync };
+        let compactor = Compactor::new(directory, snapshot, &disk);
+        spawn_thread(move || compactor.run(&compactor_inbox));
         if problem.is_some() {
             // The thread repeats what has failed.
             disk.send(DiskJob::Append(Vec::new(), false));
@@ -164,7 +202,7 @@ impl Disk {
         // A write would wait for a sync that is running. The thread also repeats what fails.
         let is_idle = self.fsync != Fsync::Always && state.busy.load(Ordering::Acquire) == 0;
         let is_written = is_idle
-            && records.len() <= SHORT
+            && records.len() <= MAX_INLINE_WRITE
             && state.write(|writer| {
                 let is_quick = writer.is_quick();
                 if is_quick {
@@ -184,7 +222,7 @@ impl Disk {
         self.send(DiskJob::Sync(channel().0));
     }
 
-    /// Does the same, unless such a request is waiting.
+    /// Syncs everything soon, unless a request of this method is still waiting.
     pub(crate) fn sync_once(&self) {
         if !self.state.has_sync_request.swap(true, Ordering::Relaxed) {
             self.sync();
@@ -201,12 +239,12 @@ impl Disk {
 
     /// Takes the messages about errors for the operator.
     pub(crate) fn take_warnings(&self) -> Vec<String> {
-        std::mem::take(&mut lock(&self.state.warnings))
+        std::mem::take(&mut lock(&self.state.status).warnings)
     }
 
     /// Returns the number of errors since the start.
     pub(crate) fn errors(&self) -> u64 {
-        self.state.errors.load(Ordering::Relaxed)
+        lock(&self.state.status).errors
     }
 
     fn send(&self, job: DiskJob) {
@@ -215,17 +253,22 @@ impl Disk {
         let _ = self.jobs.send(job);
     }
 
-    /// Hands work to the thread that keeps the directory complete and small.
-    pub(crate) fn keep(&self, chore: Chore) {
-        if matches!(chore, Chore::SnapshotPart(_)) {
-            self.state.parts.fetch_add(1, Ordering::Relaxed);
+    /// Hands a step of a snapshot to the compactor.
+    pub(crate) fn save_snapshot(&self, step: SnapshotStep) {
+        if matches!(step, SnapshotStep::Part(_)) {
+            lock(&self.state.status).queued_chunks += 1;
         }
-        let _ = self.chores.send(chore);
+        let _ = self.compactor_jobs.send(CompactorJob::Snapshot(step));
     }
 
-    /// True if the next part of a snapshot may be made.
+    /// Deletes the segments that only hold records before a position.
+    pub(super) fn drop_before(&self, position: u64) {
+        let _ = self.compactor_jobs.send(CompactorJob::DropBefore(position));
+    }
+
+    /// Returns true if the next chunk of a snapshot may be made.
     pub(crate) fn has_room(&self) -> bool {
-        self.state.parts.load(Ordering::Relaxed) < PARTS
+        lock(&self.state.status).queued_chunks < MAX_QUEUED_CHUNKS
     }
 
     /// Returns the position up to which the WAL was handed over.
@@ -248,24 +291,13 @@ impl Disk {
         self.state.memory.load(Ordering::Relaxed)
     }
 
-    /// Returns the positions at which the files of the WAL begin, ascending.
+    /// Returns the positions at which the segments of the WAL begin, ascending.
     pub(crate) fn segments(&self) -> Vec<u64> {
-        lock(&self.state.segments).clone()
+        lock(&self.state.status).segments.clone()
     }
 
-    /// Returns the position up to which the newest snapshot on disk covers the WAL, if one was made since the start.
-    pub(crate) fn last_snapshot(&self) -> Option<u64> {
-        self.state.last_snapshot.load(Ordering::Relaxed).checked_sub(1)
-    }
-
-    /// Returns the size of that copy in bytes.
-    pub(crate) fn snapshot_size(&self) -> u64 {
-        self.state.snapshot_size.load(Ordering::Relaxed)
-    }
-
-    /// Returns the same position for the newest snapshot that was completed or given up.
-    pub(crate) fn ended(&self) -> Option<u64> {
-        self.state.ended.load(Ordering::Relaxed).checked_sub(1)
+    pub(crate) fn snapshots(&self) -> SnapshotResults {
+        lock(&self.state.status).snapshots
     }
 
     /// Returns the part of the WAL that is as durable as configured.
@@ -283,13 +315,13 @@ impl Disk {
     /// Waits until everything that was handed over is on disk. Returns false if the disk refuses writes for some seconds.
     pub(crate) async fn finish(&self) -> bool {
         let (done, mut wait) = mpsc::unbounded_channel();
-        self.keep(Chore::Finish(done));
+        let _ = self.compactor_jobs.send(CompactorJob::Finish(done));
         let mut refused = Duration::ZERO;
-        while refused < TIMEOUT {
-            if timeout(LOOK_EVERY, wait.recv()).await.is_ok() {
+        while refused < STOP_TIMEOUT {
+            if timeout(POLL_INTERVAL, wait.recv()).await.is_ok() {
                 return true;
             }
-            refused = if self.has_problem() { refused + LOOK_EVERY } else { Duration::ZERO };
+            refused = if self.has_problem() { refused + POLL_INTERVAL } else { Duration::ZERO };
         }
         false
     }
@@ -302,31 +334,169 @@ impl Disk {
 
     /// Returns the error that currently prevents writes.
     pub(crate) fn problem(&self) -> Option<String> {
-        lock(&self.state.problem).clone()
+        lock(&self.state.status).problem.clone()
     }
 }
 
-impl DiskState {
-    fn new(writer: WalWriter<Directory>, tell: watch::Sender<DiskProgress>) -> Self {
-        let (end, segments) = (writer.end(), writer.segments().to_vec());
-        Self {
-            sent: end.into(),
-            written: writer.written().into(),
-            synced: writer.synced().into(),
-            memory: AtomicU64::default(),
-            writer: Mutex::new(writer),
-            segments: Mutex::new(segments),
-            last_snapshot: AtomicU64::default(),
-            snapshot_size: AtomicU64::default(),
-            ended: AtomicU64::default(),
-            parts: AtomicU64::default(),
-            problem: Mutex::default(),
-            warnings: Mutex::default(),
-            errors: AtomicU64::default(),
-            has_sync_request: AtomicBool::default(),
-            has_problem: AtomicBool::default(),
-            busy: AtomicU64::default(),
-            tell,
+/// The thread that writes the WAL.
+struct Worker {
+    state: Arc<DiskState>,
+    fsync: Fsync,
+    /// The time at which the latest sync began.
+    synced: Instant,
+    /// True if a client waits for a sync.
+    is_urgent: bool,
+    /// True if the file was full before the latest write.
+    was_full: bool,
+    /// A sync in a thread of its own, so that the WAL can be written meanwhile.
+    syncing: Option<JoinHandle<Synced>>,
+}
+
+impl Worker {
+    fn new(state: Arc<DiskState>, fsync: Fsync) -> Self {
+        Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
+    }
+
+    fn run(mut self, inbox: &Receiver<DiskJob>) {
+        loop {
+            let first = match inbox.recv_timeout(POLL_INTERVAL) {
+                Ok(job) => Some(job),
+                Err(RecvTimeoutError::Timeout) => None,
+                Err(RecvTimeoutError::Disconnected) => break,
+            };
+            // All waiting records are written with one write and one sync.
+            let (mut waiting, mut jobs) = (Vec::new(), 0);
+            for job in first.into_iter().chain(inbox.try_iter()) {
+                jobs += 1;
+                match job {
+                    DiskJob::Append(records, is_urgent) => {
+                        self.state.write(|writer| writer.add(&records));
+                        self.is_urgent |= is_urgent;
+                    }
+                    DiskJob::Sync(done) => {
+                        self.state.has_sync_request.store(false, Ordering::Relaxed);
+                        waiting.push(done);
+                    }
+                }
+            }
+            self.work(!waiting.is_empty());
+            // The receiver is gone if the server was stopped a second time.
+            for done in waiting {
+                let _ = done.send(());
+            }
+            self.state.busy.fetch_sub(jobs, Ordering::Release);
+        }
+    }
+
+    /// Writes what was added, and syncs it if that is due or `is_requested`.
+    fn work(&mut self, is_requested: bool) {
+        self.end_sync(self.unsynced() >= MAX_UNSYNCED);
+        self.prepare_next_file();
+        self.retry(|worker| worker.state.write(WalWriter::write));
+        self.state.publish_segments();
+        let unsynced = self.unsynced();
+        let since = self.synced.elapsed();
+        if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {
+            // Changes of other sites are confirmed to them before they are synced.
+            self.state.progress.send_modify(|_| {});
+        }
+        match self.fsync {
+            _ if is_requested => self.retry(Self::sync),
+            Fsync::Always if unsynced > 0 && (self.is_urgent || since >= POLL_INTERVAL) => {
+                self.retry(Self::sync);
+            }
+            Fsync::Everysec if unsynced > 0 && since >= SYNC_INTERVAL => self.sync_in_background(),
+            _ if unsynced >= SYNC_AFTER => self.sync_in_background(),
+            _ => {}
+        }
+        if self.fsync != Fsync::Always || self.unsynced() == 0 {
+            self.confirm();
+        }
+    }
+
+    /// Syncs a full file beside further writes, once. Clients wait for the sync that ends the file, which is then short.
+    fn prepare_next_file(&mut self) {
+        let is_full = self.state.write(|writer| writer.is_file_full());
+        if is_full && !self.was_full && self.fsync != Fsync::Always {
+            self.sync_in_background();
+        }
+        self.was_full = is_full;
+    }
+
+    /// Returns the number of bytes that were written and not synced.
+    fn unsynced(&self) -> u64 {
+        self.end() - self.state.synced.load(Ordering::Relaxed)
+    }
+
+    fn end(&self) -> u64 {
+        self.state.written.load(Ordering::Relaxed)
+    }
+
+    /// Notifies waiting clients of how much is as durable as configured.
+    fn confirm(&mut self) {
+        self.is_urgent = false;
+        let new = DiskProgress {
+            done: self.end(),
+            synced: self.state.synced.load(Ordering::Relaxed),
+            is_stuck: false,
+        };
+        self.state.progress.send_if_modified(|progress| std::mem::replace(progress, new) != new);
+    }
+
+    /// Syncs everything that was written. If that fails, it is written again to a new file.
+    fn sync(&mut self) -> io::Result<()> {
+        self.end_sync(true);
+        self.synced = instant();
+        if let Some(sync) = self.state.write(WalWriter::begin_sync) {
+            // The main thread may write meanwhile.
+            let synced = sync.run();
+            self.record_sync(synced);
+        }
+        self.state.write(WalWriter::write)
+    }
+
+    /// Begins a sync, unless one is running.
+    fn sync_in_background(&mut self) {
+        let Some(sync) = self.state.write(WalWriter::begin_sync) else { return };
+        self.synced = instant();
+        let state = Arc::clone(&self.state);
+        state.busy.fetch_add(1, Ordering::Relaxed);
+        self.syncing = Some(spawn(move || {
+            let synced = sync.run();
+            state.busy.fetch_sub(1, Ordering::Relaxed);
+            synced
+        }));
+    }
+
+    /// Records the result of the running sync, if it has ended or `is_needed`.
+    fn end_sync(&mut self, is_needed: bool) {
+        if let Some(syncing) = self.syncing.take_if(|syncing| is_needed || syncing.is_finished()) {
+            let synced = syncing.join().expect("a sync does not panic");
+            self.record_sync(synced);
+        }
+    }
+
+    /// Records the result of a sync. After an error, the next write begins a new file.
+    fn record_sync(&self, synced: Synced) {
+        if let Err(error) = self.state.write(|writer| writer.end_sync(synced)) {
+            self.state.warn(format!(
+                "fsync of the write-ahead log failed, so its tail is written to a new file: {error}"
+            ));
+        }
+    }
+
+    /// Retries until the work succeeds, and reports the error meanwhile.
+    #[expect(clippy::disallowed_methods, reason = "the disk's thread has nothing else to do")]
+    fn retry(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
+        while let Err(error) = work(self) {
+            lock(&self.state.status).errors += 1;
+            self.state.set_problem(Some(error.to_string()));
+            self.state.progress.send_modify(|progress| progress.is_stuck = true);
+            std::thread::sleep(RETRY_DELAY);
+        }
+        if self.state.has_problem.load(Ordering::Relaxed) {
+            self.state.set_problem(None);
+            self.state.progress.send_modify(|progress| progress.is_stuck = false);
         }
     }
 }

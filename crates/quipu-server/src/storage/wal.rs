@@ -10,7 +10,6 @@ use quipu_site::data_dir::{Files, HEAD, append_record, file_name, read_record, r
 use quipu_site::{Entry, Wal};
 use quipu_store::{Frame, keys_of, ordered};
 
-use crate::storage::compaction::Chore;
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, Open};
 
@@ -104,12 +103,12 @@ impl FileWal {
     }
 
     /// Deletes the files before a position.
-    pub(crate) fn forget(&mut self, until: u64) {
+    pub(crate) fn drop_before(&mut self, until: u64) {
         self.look();
         let count = self.files.iter().skip(1).take_while(|next| **next <= until).count();
         if count > 0 {
             self.files.drain(..count);
-            self.disk.keep(Chore::DropBefore(until));
+            self.disk.drop_before(until);
         }
     }
 

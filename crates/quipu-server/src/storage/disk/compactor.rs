@@ -1,115 +1,106 @@
-//! The thread that makes snapshots of the content, notes which files must be there, and deletes old ones.
+//! The thread that writes snapshots, keeps the manifest up to date, and deletes old segments.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
+use quipu_site::SnapshotStep;
 use quipu_site::data_dir::Keeper;
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::{Disk, DiskJob, DiskState};
 use crate::clock::instant;
-use crate::storage::disk::{DiskJob, DiskState};
 use crate::storage::files::Directory;
+use crate::tasks::lock;
 
-/// Interval at which the thread looks whether the WAL has grown.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Interval at which the thread checks whether the WAL has grown.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Longest time for which the note of what must be there is older than the WAL. It costs a sync, so while the WAL grows
-/// it is rare.
-const NOTE_EVERY: Duration = Duration::from_secs(10);
+/// Maximum time for which the manifest lags behind the WAL. An update costs a sync, so it is rare while the WAL grows.
+const MAX_MANIFEST_LAG: Duration = Duration::from_secs(10);
 
 /// Work for the thread. It is done in order.
-pub(crate) enum Chore {
-    /// Begin a snapshot of the content.
-    BeginSnapshot,
-    /// Append a part to the snapshot.
-    SnapshotPart(Vec<u8>),
-    /// Complete the snapshot, which covers the WAL before this position.
-    EndSnapshot(u64),
-    /// Delete the files of the WAL that only hold records before this position.
+pub(super) enum CompactorJob {
+    Snapshot(SnapshotStep),
+    /// Delete the segments that only hold records before this position.
     DropBefore(u64),
     /// Sync everything, and confirm it.
     Finish(UnboundedSender<()>),
 }
 
-pub(crate) struct Housekeeper {
+pub(super) struct Compactor {
     keeper: Keeper<Directory>,
     state: Arc<DiskState>,
     wal_jobs: Sender<DiskJob>,
-    /// The time of the latest note, and the position up to which the WAL was synced at the latest look.
-    noted: Instant,
+    /// The time of the latest update of the manifest, and the position up to which the WAL was synced at the latest check.
+    updated: Instant,
     seen: u64,
-    /// True if the latest note failed, which was reported.
+    /// True if the latest update of the manifest failed, which was reported.
     has_failed: bool,
 }
 
-impl Housekeeper {
-    pub(crate) fn new(
-        directory: Directory,
-        snapshot: Option<u64>,
-        state: Arc<DiskState>,
-        wal_jobs: Sender<DiskJob>,
-    ) -> Self {
+impl Compactor {
+    pub(super) fn new(directory: Directory, snapshot: Option<u64>, disk: &Disk) -> Self {
         Self {
             keeper: Keeper::new(directory, snapshot),
-            state,
-            wal_jobs,
-            noted: instant(),
+            state: Arc::clone(&disk.state),
+            wal_jobs: disk.jobs.clone(),
+            updated: instant(),
             seen: 0,
             has_failed: false,
         }
     }
 
-    pub(crate) fn run(mut self, inbox: &Receiver<Chore>) {
-        self.note();
+    pub(super) fn run(mut self, inbox: &Receiver<CompactorJob>) {
+        self.update_manifest();
         loop {
-            match inbox.recv_timeout(LOOK_EVERY) {
-                Ok(chore) => self.carry_out(chore),
+            match inbox.recv_timeout(POLL_INTERVAL) {
+                Ok(job) => self.execute(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
             let is_quiet = std::mem::replace(&mut self.seen, synced) == synced;
-            if self.keeper.is_outdated(&segments, synced) && (is_quiet || self.noted.elapsed() >= NOTE_EVERY)
+            if self.keeper.is_outdated(&segments, synced)
+                && (is_quiet || self.updated.elapsed() >= MAX_MANIFEST_LAG)
             {
-                self.note();
+                self.update_manifest();
             }
         }
     }
 
-    fn carry_out(&mut self, chore: Chore) {
-        match chore {
-            Chore::BeginSnapshot => self.keeper.begin_snapshot(),
-            Chore::SnapshotPart(part) => {
+    fn execute(&mut self, job: CompactorJob) {
+        match job {
+            CompactorJob::Snapshot(SnapshotStep::Begin) => self.keeper.begin_snapshot(),
+            CompactorJob::Snapshot(SnapshotStep::Part(part)) => {
                 self.keeper.add_part(&part);
-                self.state.parts.fetch_sub(1, Ordering::Relaxed);
-                // The next part can be made.
-                self.state.tell.send_modify(|_| {});
+                lock(&self.state.status).queued_chunks -= 1;
+                // The next chunk can be made.
+                self.state.progress.send_modify(|_| {});
             }
-            Chore::EndSnapshot(position) => {
+            CompactorJob::Snapshot(SnapshotStep::End(position)) => {
                 self.sync_wal();
-                let size = self.while_busy(|keeper| keeper.end_snapshot(position));
-                if let Some(size) = size {
-                    self.state.snapshot_size.store(size, Ordering::Relaxed);
-                    self.state.last_snapshot.store(position + 1, Ordering::Relaxed);
-                    self.note();
+                if let Some(size) = self.while_busy(|keeper| keeper.end_snapshot(position)) {
+                    lock(&self.state.status).snapshots.size = size;
+                    lock(&self.state.status).snapshots.completed = Some(position);
+                    self.update_manifest();
                 }
                 if let Some(error) = self.keeper.take_error() {
                     self.state.warn(format!(
                         "a snapshot cannot be written, so the write-ahead log keeps growing: {error}"
                     ));
                 }
-                self.state.ended.store(position + 1, Ordering::Relaxed);
+                lock(&self.state.status).snapshots.ended = Some(position);
             }
-            Chore::DropBefore(position) => {
+            CompactorJob::DropBefore(position) => {
                 self.state.write(|writer| writer.drop_before(position));
                 self.state.publish_segments();
-                self.note();
+                self.update_manifest();
             }
-            Chore::Finish(done) => {
+            CompactorJob::Finish(done) => {
                 self.sync_wal();
-                self.note();
+                self.update_manifest();
                 // The receiver is gone if the server was stopped a second time.
                 let _ = done.send(());
             }
@@ -125,10 +116,10 @@ impl Housekeeper {
         }
     }
 
-    /// Notes what must be there. If that fails, the next look tries it again.
-    fn note(&mut self) {
+    /// Lists the files that must exist. If that fails, the next check retries it.
+    fn update_manifest(&mut self) {
         let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
-        self.noted = instant();
+        self.updated = instant();
         let result = self.while_busy(|keeper| keeper.note(&segments, synced));
         if !std::mem::replace(&mut self.has_failed, result.is_err())
             && let Err(error) = result
@@ -137,7 +128,7 @@ impl Housekeeper {
         }
     }
 
-    /// Does something that syncs. A write to the WAL could wait for it, so the main thread does not write meanwhile.
+    /// Runs work that syncs. A write to the WAL could wait for it, so the main thread does not write meanwhile.
     fn while_busy<T>(&mut self, work: impl FnOnce(&mut Keeper<Directory>) -> T) -> T {
         self.state.busy.fetch_add(1, Ordering::Relaxed);
         let result = work(&mut self.keeper);
