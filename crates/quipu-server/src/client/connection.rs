@@ -18,7 +18,7 @@ use super::session::Touched;
 use crate::client::pipeline::{OUTPUT, Stop, execute};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
-use crate::net::hello::first_message;
+use crate::net::framing::first_message;
 use crate::net::limits::set_keepalive;
 use crate::net::stream::{ReadEnd, open};
 use crate::registry::buffers::Buffer;

@@ -1,13 +1,17 @@
-//! Messages between sites. Each consists of its length and its content.
+//! The wire format of links: the command that begins one, and the messages after it. Each message has its length before it.
 
 use std::io;
 use std::time::Duration;
 
+use hmac::{Hmac, KeyInit, Mac};
 use quipu_site::Reason;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
+
+use super::resp::{Request, parse};
 
 /// Time without a single byte after which a site counts as disconnected. A message may take longer.
 pub(crate) const SILENCE: Duration = Duration::from_secs(5);
@@ -83,6 +87,34 @@ pub(crate) fn damaged() -> io::Error {
 pub(crate) fn link_error(reason: Reason) -> io::Error {
     let kind = if reason.is_for_both { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
     io::Error::new(kind, reason.text)
+}
+
+/// The command with which a site begins a link.
+pub(crate) const COMMAND: &[u8] = b"QUIPU.LINK";
+
+/// The encoded beginning of the command.
+const BEGINNING: &[u8] = b"*2\r\n$10\r\nQUIPU.LINK\r\n";
+
+/// Returns the encoded first message of another site, if the input begins with one.
+pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
+    if !input.starts_with(BEGINNING) {
+        return None;
+    }
+    match parse(input, true) {
+        Request::Command(args, _) => Some(args[1].to_vec()),
+        _ => None,
+    }
+}
+
+/// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give the same answer. `binding` belongs to one encrypted connection, so
+/// nobody between the sites can pass on the answer.
+pub(crate) fn proof(secret: Option<&str>, challenge: u128, site: &str, binding: &[u8]) -> Vec<u8> {
+    let mut code =
+        Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes()).expect("any length will do");
+    code.update(&challenge.to_le_bytes());
+    code.update(site.as_bytes());
+    code.update(binding);
+    code.finalize().into_bytes().to_vec()
 }
 
 #[cfg(test)]

@@ -2,12 +2,11 @@
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
 //! - `resp.rs`, `writer.rs`: the Redis protocol.
-//! - `hello.rs`, `framing.rs`, `signal.rs`: the first message of a link, the framing of all messages, and those about the link itself.
+//! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //!
 //! Imports: `config`.
 
 pub(crate) mod framing;
-pub(crate) mod hello;
 pub(crate) mod limits;
 pub(crate) mod resp;
 pub(crate) mod signal;
