@@ -69,15 +69,13 @@ impl NatsReply {
 
 /// A connection to NATS.
 pub(crate) struct Engine {
-    pub(crate) client: Client,
-    /// The name of the shared log, with which all subjects begin.
-    pub(crate) name: String,
-    /// The subject on which the servers of all ranges say what they hold, if the keys are spread.
-    pub(crate) directory: Option<String>,
+    client: Client,
+    name: String,
+    directory: Option<String>,
     context: Context,
     stream: Stream<()>,
     bucket: Bucket,
-    pub(crate) traffic: Rc<Traffic>,
+    traffic: Rc<Traffic>,
     subject: String,
     /// The state of the connection.
     events: watch::Receiver<Option<String>>,
@@ -257,6 +255,24 @@ impl Engine {
             reading: Mutex::default(),
             deleted: Cell::default(),
         })
+    }
+
+    pub(crate) const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub(crate) fn traffic(&self) -> &Traffic {
+        &self.traffic
+    }
+
+    /// Returns the name of the shared log, with which all its subjects begin.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the subject on which servers announce their ranges, if the keys are sharded.
+    pub(crate) const fn directory(&self) -> Option<&String> {
+        self.directory.as_ref()
     }
 
     /// Waits until the connection is lost.

@@ -84,14 +84,14 @@ impl NatsSession {
 
     /// Returns the subject on which a site accepts links and questions.
     pub(crate) fn dial_subject(&self, site: &str) -> String {
-        format!("{}.dial.{}", self.engine.name, token(site))
+        format!("{}.dial.{}", self.engine.name(), token(site))
     }
 
     /// Asks a site for a missing value, without a link. A lost question is repeated.
     pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
-            _ = timeout(SHORT_TIMEOUT, self.engine.client.publish(subject, question.into())).await
+            _ = timeout(SHORT_TIMEOUT, self.engine.client().publish(subject, question.into())).await
         });
     }
 
@@ -107,9 +107,9 @@ impl NatsSession {
     pub(crate) async fn leave(&self) {
         let close_tunnels = async {
             for there in self.tunnels.take() {
-                self.engine.client.publish(there, Vec::new().into()).await.ok()?;
+                self.engine.client().publish(there, Vec::new().into()).await.ok()?;
             }
-            self.engine.client.flush().await.ok()
+            self.engine.client().flush().await.ok()
         };
         // Otherwise silence ends the links.
         let _ = timeout(SHORT_TIMEOUT, close_tunnels).await;

@@ -21,7 +21,9 @@ const FAILED: &str = "cannot reach the other servers";
 /// Tells the others what this server holds, and hears the same of them. Of several shards, the first does it. The others step in
 /// while its notices do not arrive.
 pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
-    let (client, Some(subject)) = (&session.engine.client, &session.engine.directory) else { return Ok(()) };
+    let (client, Some(subject)) = (session.engine.client(), session.engine.directory()) else {
+        return Ok(());
+    };
     let mut notices = client.subscribe(subject.clone()).await.map_err(failed(FAILED))?;
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -61,8 +63,8 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
         let held = server.shards.ranges();
         server.ranges.as_mut().map(|ranges| ranges.notice(whole, held))
     };
-    if let (Some(notice), Some(subject)) = (notice, &session.engine.directory) {
-        session.engine.client.publish(subject.clone(), notice.into()).await.map_err(failed(FAILED))?;
+    if let (Some(notice), Some(subject)) = (notice, session.engine.directory()) {
+        session.engine.client().publish(subject.clone(), notice.into()).await.map_err(failed(FAILED))?;
     }
     Ok(())
 }
@@ -73,7 +75,7 @@ pub(crate) async fn announce_now(server: &ServerHandle) {
     if let Some(session) = session {
         let told = async {
             announce(server, &session).await?;
-            session.engine.client.flush().await.map_err(failed(FAILED))
+            session.engine.client().flush().await.map_err(failed(FAILED))
         };
         // Otherwise the next notice tells them, or the silence of this server.
         let _ = timeout(SHORT_TIMEOUT, told).await;

@@ -66,8 +66,8 @@ struct BatchSender<'a> {
 pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();
-    let (subject, inbox) = (subject(&session), session.engine.client.new_inbox());
-    let replies = session.engine.client.subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
+    let (subject, inbox) = (subject(&session), session.engine.client().new_inbox());
+    let replies = session.engine.client().subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
     let mut sender = BatchSender {
         session: &session,
         subject,
@@ -86,7 +86,7 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
         let is_heard = if format >= BATCHES {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
-            let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client.max_payload();
+            let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();
             for message in messages.iter().filter(|message| !fits(message)) {
                 feed.note_dropped(message, &shard.global().channels);
             }
@@ -121,8 +121,8 @@ impl BatchSender<'_> {
     async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let (engine, begin) = (&self.session.engine, steady());
         let size: usize = messages.iter().map(Vec::len).sum();
-        let is_heard = engine.traffic.wait(self.confirm(&engine.client, messages)).await?;
-        engine.traffic.confirm(size);
+        let is_heard = engine.traffic().wait(self.confirm(engine.client(), messages)).await?;
+        engine.traffic().confirm(size);
         let time = steady() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
         if time > self.min_round_trip + MAX_DELAY {
@@ -183,7 +183,7 @@ pub(crate) async fn receive_all(
     session: Rc<NatsSession>,
     was_down: bool,
 ) -> Result<(), NatsError> {
-    let mut messages = session.engine.client.subscribe(subject(&session)).await.map_err(failed(FAILED))?;
+    let mut messages = session.engine.client().subscribe(subject(&session)).await.map_err(failed(FAILED))?;
     if was_down {
         shard.global().channels.disconnect_all();
     }
@@ -218,7 +218,7 @@ pub(crate) async fn receive_all(
 }
 
 fn subject(session: &NatsSession) -> String {
-    format!("{}.published", session.engine.name)
+    format!("{}.published", session.engine.name())
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(crate) async fn dial(
 ) -> io::Result<(DuplexStream, DuplexStream)> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
-    let client = session.engine.client.clone();
+    let client = session.engine.client().clone();
     let here = Subject::from(client.new_inbox());
     let messages =
         with_timeout(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
@@ -58,7 +58,7 @@ const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
 pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
-    let client = session.engine.client.clone();
+    let client = session.engine.client().clone();
     let subject = session.dial_subject(shard.get()?.site.name().as_str());
     let mut calls = client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
     while let Some(call) = calls.next().await {
@@ -92,7 +92,7 @@ fn begin(
     session.add_tunnel(there.clone());
     let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MAX_MESSAGE));
     spawn(async move {
-        let client = session.engine.client.clone();
+        let client = session.engine.client().clone();
         tokio::select! {
             _ = send_all(&client, reader, [&here, &there]) => {}
             _ = receive_all(messages, writer) => {}
