@@ -132,16 +132,16 @@ impl Parts {
     }
 
     /// Begins the script that was chosen.
-    pub(super) fn begin(&mut self, keys: &[&[u8]], arguments: &[&[u8]], seed: u64) {
-        self.set_args(keys, arguments);
+    pub(super) fn begin(&mut self, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
+        self.set_args(keys, args);
         if let Some(program) = &self.next {
             self.machine.begin(program, MEMORY, seed);
         }
     }
 
-    fn set_args(&self, keys: &[&[u8]], arguments: &[&[u8]]) {
+    fn set_args(&self, keys: &[&[u8]], args: &[&[u8]]) {
         let globals = self.machine.globals();
-        for (name, args) in self.names.iter().zip([keys, arguments]) {
+        for (name, args) in self.names.iter().zip([keys, args]) {
             globals.set(name.clone(), Value::Table(self.list(args)));
         }
     }
@@ -151,15 +151,15 @@ impl Parts {
         &mut self,
         (hash, text): (&Hash, &[u8]),
         name: Option<&str>,
-        (keys, arguments): (&[&[u8]], &[&[u8]]),
+        (keys, args): (&[&[u8]], &[&[u8]]),
         seed: u64,
     ) -> Result<(), Failure> {
         let (program, _) = self.program(hash, text, true)?;
-        self.set_args(keys, arguments);
+        self.set_args(keys, args);
         let name = name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes()));
         let [open, close] = &library::HIDDEN;
-        let arguments = [program.function(), Value::Native(open), Value::Native(close), name];
-        self.machine.begin_with(&self.launcher, &arguments, MEMORY, seed);
+        let args = [program.function(), Value::Native(open), Value::Native(close), name];
+        self.machine.begin_with(&self.launcher, &args, MEMORY, seed);
         Ok(())
     }
 

@@ -147,9 +147,9 @@ pub struct Script {
 
 impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
-    pub fn begin(store: &mut Store, command: &CommandSpec, arguments: &[&[u8]]) -> Result<Self, String> {
+    pub fn begin(store: &mut Store, command: &CommandSpec, args: &[&[u8]]) -> Result<Self, String> {
         let source = command.script.ok_or_else(|| format!("ERR {} runs no script", command.name))?;
-        Self::of_source(store, arguments, source, !command.writes).map_err(|failure| failure.to_string())
+        Self::of_source(store, args, source, !command.writes).map_err(|failure| failure.to_string())
     }
 
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
@@ -173,11 +173,11 @@ impl Script {
 
     fn of_source(
         store: &mut Store,
-        arguments: &[&[u8]],
+        args: &[&[u8]],
         source: ScriptSource,
         is_read_only: bool,
     ) -> Result<Self, Failure> {
-        let [script, count, rest @ ..] = arguments else { return Err(Failure::SYNTAX) };
+        let [script, count, rest @ ..] = args else { return Err(Failure::SYNTAX) };
         let count = crate::number::parse_integer(count).ok_or(match source {
             ScriptSource::Function => Failure::new("ERR Bad number of keys provided"),
             ScriptSource::Text | ScriptSource::Hash => Failure::NOT_INTEGER,

@@ -10,21 +10,21 @@ use crate::store::Store;
 use crate::types::Kind;
 use crate::types::string::Shown;
 
-pub(crate) fn incr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    increment(store, arguments[0], 1, out)
+pub(crate) fn incr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, args[0], 1, out)
 }
 
-pub(crate) fn decr(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    increment(store, arguments[0], -1, out)
+pub(crate) fn decr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, args[0], -1, out)
 }
 
-pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    increment(store, arguments[0], integer(arguments[1])?, out)
+pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    increment(store, args[0], integer(args[1])?, out)
 }
 
-pub(crate) fn decrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let by = integer(arguments[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
-    increment(store, arguments[0], by, out)
+pub(crate) fn decrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let by = integer(args[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
+    increment(store, args[0], by, out)
 }
 
 fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result {
@@ -54,10 +54,10 @@ pub(crate) fn whole_sum(shown: Option<&Shown<'_>>, by: i64, failure: Failure) ->
     before.plus(&by.into()).as_integer().ok_or(too_large)
 }
 
-pub(crate) fn incrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let key = arguments[0];
+pub(crate) fn incrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let key = args[0];
     store.of_kind(key, Kind::String)?;
-    let by = decimal(arguments[1], Failure::INFINITE)?;
+    let by = decimal(args[1], Failure::INFINITE)?;
     store.refresh(key);
     let shown = store.get(key).map(|content| content.shown(&store.incarnations));
     let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;

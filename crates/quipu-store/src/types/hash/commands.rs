@@ -12,21 +12,21 @@ use crate::types::counter::commands::{decimal, sum, whole_sum};
 use crate::types::string::Shown;
 use crate::types::{Change, Target};
 
-pub(crate) fn hset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let new = write_all(store, arguments, "hset")?;
+pub(crate) fn hset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let new = write_all(store, args, "hset")?;
     integer_of(new, out);
     Ok(())
 }
 
-pub(crate) fn hmset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    write_all(store, arguments, "hmset")?;
+pub(crate) fn hmset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    write_all(store, args, "hmset")?;
     out.status("OK");
     Ok(())
 }
 
 /// Writes pairs of fields and values, and returns how many fields are new.
-fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result<usize> {
-    let (key, pairs) = (arguments[0], &arguments[1..]);
+fn write_all(store: &mut Store, args: Arguments<'_>, command: &str) -> Result<usize> {
+    let (key, pairs) = (args[0], &args[1..]);
     let (pairs, []) = pairs.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
     store.part::<Fields>(key)?;
     store.refresh(key);
@@ -38,23 +38,23 @@ fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Resu
     Ok(new)
 }
 
-pub(crate) fn hsetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let free = store.field(arguments[0], arguments[1])?.is_none();
+pub(crate) fn hsetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let free = store.field(args[0], args[1])?.is_none();
     if free {
-        store.refresh(arguments[0]);
-        store.write_field(arguments[0], arguments[1], arguments[2]);
+        store.refresh(args[0]);
+        store.write_field(args[0], args[1], args[2]);
     }
     out.integer(i64::from(free));
     Ok(())
 }
 
-pub(crate) fn hdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.part::<Fields>(arguments[0])?;
+pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.part::<Fields>(args[0])?;
     let mut removed = 0;
-    for field in &arguments[1..] {
+    for field in &args[1..] {
         // Removing the last field can reveal another type under the key, and then reading a field fails.
-        if store.field(arguments[0], field).unwrap_or_default().is_some() {
-            store.clear_field(arguments[0], field);
+        if store.field(args[0], field).unwrap_or_default().is_some() {
+            store.clear_field(args[0], field);
             removed += 1;
         }
     }
@@ -62,38 +62,38 @@ pub(crate) fn hdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-pub(crate) fn hget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let shown = store.field(arguments[0], arguments[1])?;
+pub(crate) fn hget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let shown = store.field(args[0], args[1])?;
     bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
     Ok(())
 }
 
-pub(crate) fn hmget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store.part::<Fields>(arguments[0])?;
-    out.array(arguments.len() - 1);
-    for field in &arguments[1..] {
+pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    store.part::<Fields>(args[0])?;
+    out.array(args.len() - 1);
+    for field in &args[1..] {
         if out.is_full() {
             break;
         }
-        let shown = store.field(arguments[0], field)?;
+        let shown = store.field(args[0], field)?;
         bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
     }
     Ok(())
 }
 
-pub(crate) fn hexists(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.integer(i64::from(store.field(arguments[0], arguments[1])?.is_some()));
+pub(crate) fn hexists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.integer(i64::from(store.field(args[0], args[1])?.is_some()));
     Ok(())
 }
 
-pub(crate) fn hstrlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let shown = store.field(arguments[0], arguments[1])?;
+pub(crate) fn hstrlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let shown = store.field(args[0], args[1])?;
     integer_of(shown.as_ref().and_then(Shown::to_bytes).map_or(0, |value| value.len()), out);
     Ok(())
 }
 
-pub(crate) fn hlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Fields>(arguments[0])?.map_or(0, Fields::len), out);
+pub(crate) fn hlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.part::<Fields>(args[0])?.map_or(0, Fields::len), out);
     Ok(())
 }
 
@@ -104,8 +104,8 @@ fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<Vec<Pair<'a>>> {
     Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
 }
 
-pub(crate) fn hgetall(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let pairs = pairs(store, arguments[0])?;
+pub(crate) fn hgetall(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let pairs = pairs(store, args[0])?;
     out.map(pairs.len());
     for (field, value) in pairs {
         out.bulk(field);
@@ -114,8 +114,8 @@ pub(crate) fn hgetall(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     Ok(())
 }
 
-pub(crate) fn hkeys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let fields = store.part::<Fields>(arguments[0])?;
+pub(crate) fn hkeys(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let fields = store.part::<Fields>(args[0])?;
     out.array(fields.map_or(0, Fields::len));
     fields
         .into_iter()
@@ -124,8 +124,8 @@ pub(crate) fn hkeys(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn hvals(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let pairs = pairs(store, arguments[0])?;
+pub(crate) fn hvals(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let pairs = pairs(store, args[0])?;
     out.array(pairs.len());
     for (_, value) in &pairs {
         out.bulk(value);
@@ -133,9 +133,9 @@ pub(crate) fn hvals(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn hincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, field] = [arguments[0], arguments[1]];
-    let by = integer(arguments[2])?;
+pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, field] = [args[0], args[1]];
+    let by = integer(args[2])?;
     let shown = store.field(key, field)?;
     let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
     store.refresh(key);
@@ -144,9 +144,9 @@ pub(crate) fn hincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
     Ok(())
 }
 
-pub(crate) fn hincrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, field] = [arguments[0], arguments[1]];
-    let by = decimal(arguments[2], Failure::new("ERR value is NaN or Infinity"))?;
+pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, field] = [args[0], args[1]];
+    let by = decimal(args[2], Failure::new("ERR value is NaN or Infinity"))?;
     let shown = store.field(key, field)?;
     let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
     store.refresh(key);
@@ -155,9 +155,9 @@ pub(crate) fn hincrbyfloat(store: &mut Store, arguments: Arguments<'_>, out: &mu
     Ok(())
 }
 
-pub(crate) fn hscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Fields)?;
-    let fields = store.part::<Fields>(arguments[0])?;
+pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
+    let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
         Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
@@ -179,10 +179,10 @@ pub(crate) fn hscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn hrandfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let random = Random::parse(&arguments[1..], "withvalues")?;
+pub(crate) fn hrandfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let random = Random::parse(&args[1..], "withvalues")?;
     let mut rng = store.rng.clone();
-    let fields = store.part::<Fields>(arguments[0])?;
+    let fields = store.part::<Fields>(args[0])?;
     let entry = |index| fields?.nth(index, &store.incarnations);
     random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
     store.rng = rng;

@@ -44,14 +44,14 @@ fn open_sketch(store: &mut Store, key: &[u8]) -> Result {
     Ok(())
 }
 
-pub(crate) fn pfadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    open_sketch(store, arguments[0])?;
-    let known = store.part::<Shares>(arguments[0])?;
+pub(crate) fn pfadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    open_sketch(store, args[0])?;
+    let known = store.part::<Shares>(args[0])?;
     // With the hash of Redis, a sketch can move there and back while elements are added.
     let is_earlier =
         store.format() < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.incarnations));
     let mut registers = Sketch::default();
-    for element in &arguments[1..] {
+    for element in &args[1..] {
         let mut one = Sketch::default();
         if is_earlier {
             one.add(element);
@@ -64,8 +64,8 @@ pub(crate) fn pfadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     }
     let changes = known.is_none() || !registers.is_bottom();
     if changes {
-        store.refresh(arguments[0]);
-        add_registers(store, arguments[0], &registers);
+        store.refresh(args[0]);
+        add_registers(store, args[0], &registers);
     }
     out.integer(i64::from(changes));
     Ok(())
@@ -83,16 +83,16 @@ fn union(store: &Store, keys: &[&[u8]]) -> Result<Sketch> {
     Ok(union)
 }
 
-pub(crate) fn pfcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(usize::try_from(union(store, arguments)?.value()).unwrap_or(usize::MAX), out);
+pub(crate) fn pfcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(usize::try_from(union(store, args)?.value()).unwrap_or(usize::MAX), out);
     Ok(())
 }
 
-pub(crate) fn pfmerge(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let union = union(store, arguments)?;
-    open_sketch(store, arguments[0])?;
-    store.refresh(arguments[0]);
-    add_registers(store, arguments[0], &union);
+pub(crate) fn pfmerge(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let union = union(store, args)?;
+    open_sketch(store, args[0])?;
+    store.refresh(args[0]);
+    add_registers(store, args[0], &union);
     out.status("OK");
     Ok(())
 }

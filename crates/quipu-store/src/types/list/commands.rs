@@ -71,14 +71,14 @@ pub(crate) fn is_head(arg: &[u8]) -> Result<bool> {
 /// `LPUSH`, `RPUSH` and their relatives that need an existing list.
 pub(crate) fn push(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     is_head: bool,
     only_known: bool,
     out: &mut dyn Output,
 ) -> Result {
-    let key = arguments[0];
+    let key = args[0];
     if store.part::<List>(key)?.is_some() || !only_known {
-        let mut values = arguments[1..].to_vec();
+        let mut values = args[1..].to_vec();
         if is_head {
             values.reverse();
         }
@@ -89,13 +89,8 @@ pub(crate) fn push(
 }
 
 /// `LPOP` and `RPOP`.
-pub(crate) fn pop(
-    store: &mut Store,
-    arguments: Arguments<'_>,
-    is_head: bool,
-    out: &mut dyn Output,
-) -> Result {
-    let (key, count) = match arguments {
+pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_head: bool, out: &mut dyn Output) -> Result {
+    let (key, count) = match args {
         [key] => (*key, None),
         [key, count] => (*key, Some(index_of(positive(count)?))),
         _ => return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" })),
@@ -117,34 +112,34 @@ fn write_all(values: &[Vec<u8>], out: &mut dyn Output) {
     }
 }
 
-pub(crate) fn llen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<List>(arguments[0])?.map_or(0, List::len), out);
+pub(crate) fn llen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.part::<List>(args[0])?.map_or(0, List::len), out);
     Ok(())
 }
 
-pub(crate) fn lrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let ends = (integer(arguments[1])?, integer(arguments[2])?);
-    let list = store.part::<List>(arguments[0])?;
+pub(crate) fn lrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (integer(args[1])?, integer(args[2])?);
+    let list = store.part::<List>(args[0])?;
     let range = list.map_or(0..0, |list| range_in(list, ends));
     out.array(range.len());
     list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
     Ok(())
 }
 
-pub(crate) fn lindex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(list) = store.part::<List>(arguments[0])? else {
+pub(crate) fn lindex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(list) = store.part::<List>(args[0])? else {
         out.null();
         return Ok(());
     };
-    let index = index_in(list, integer(arguments[1])?);
+    let index = index_in(list, integer(args[1])?);
     bulk_or_null(index.and_then(|index| list.range(index..index + 1).next()), out);
     Ok(())
 }
 
-pub(crate) fn lset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, value) = (arguments[0], arguments[2]);
+pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, value) = (args[0], args[2]);
     let list = store.part::<List>(key)?.ok_or(Failure::NO_SUCH_KEY)?;
-    let index = index_in(list, integer(arguments[1])?);
+    let index = index_in(list, integer(args[1])?);
     let position = index.and_then(|index| list.position(index));
     let position = position.ok_or(Failure::new("ERR index out of range"))?;
     put_elements(store, key, vec![(position, value)]);
@@ -153,8 +148,8 @@ pub(crate) fn lset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 }
 
 /// `LINSERT key BEFORE|AFTER pivot element`.
-pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, side, pivot, value] = *arguments else { return Err(Failure::SYNTAX) };
+pub(crate) fn linsert(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, side, pivot, value] = *args else { return Err(Failure::SYNTAX) };
     let is_after = is(side, "after");
     if !is_after && !is(side, "before") {
         return Err(Failure::SYNTAX);
@@ -173,12 +168,12 @@ pub(crate) fn linsert(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn
         Some((Some(left), Some(right))) => insert_between(store, key, &left, &right, value),
         _ => push_elements(store, key, !is_after, &[value]),
     }
-    llen(store, arguments, out)
+    llen(store, args, out)
 }
 
 /// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
-pub(crate) fn lrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, count, value) = (arguments[0], integer(arguments[1])?, arguments[2]);
+pub(crate) fn lrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, count, value) = (args[0], integer(args[1])?, args[2]);
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
     let mut found: Vec<_> = store.part::<List>(key)?.map_or_else(Vec::new, |list| {
         let found = list.search(value, count < 0, usize::MAX).take(max);
@@ -214,35 +209,35 @@ const fn unlimited(number: usize) -> usize {
     if number == 0 { usize::MAX } else { number }
 }
 
-pub(crate) fn ltrim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let ends = (integer(arguments[1])?, integer(arguments[2])?);
-    if let Some(list) = store.part::<List>(arguments[0])? {
+pub(crate) fn ltrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (integer(args[1])?, integer(args[2])?);
+    if let Some(list) = store.part::<List>(args[0])? {
         let kept = range_in(list, ends);
         let removed = [0..kept.start, kept.end..list.len()].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
-        cut_elements(store, arguments[0], removed);
+        cut_elements(store, args[0], removed);
     }
     out.status("OK");
     Ok(())
 }
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
-pub(crate) fn lmove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    shift(store, arguments, (is_head(arguments[2])?, is_head(arguments[3])?), out)
+pub(crate) fn lmove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    shift(store, args, (is_head(args[2])?, is_head(args[3])?), out)
 }
 
-pub(crate) fn rpoplpush(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    shift(store, arguments, (false, true), out)
+pub(crate) fn rpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    shift(store, args, (false, true), out)
 }
 
 /// Moves an element from an end of a list to an end of another one.
 pub(crate) fn shift(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     (from_head, to_head): (bool, bool),
     out: &mut dyn Output,
 ) -> Result {
-    let (from, to) = (arguments[0], arguments[1]);
+    let (from, to) = (args[0], args[1]);
     if store.part::<List>(from)?.is_none() {
         out.null();
         return Ok(());
@@ -260,10 +255,10 @@ pub(crate) fn shift(
 }
 
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
-pub(crate) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let more_than_0 = |text: &[u8]| integer(text).ok().filter(|count| *count > 0).map(index_of);
-    let count = more_than_0(arguments[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
-    let (keys, options) = arguments[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
+    let count = more_than_0(args[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
+    let (keys, options) = args[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
     let (end, rest) = options.split_first().ok_or(Failure::SYNTAX)?;
     let is_head = is_head(end)?;
     let count = match rest {
@@ -286,9 +281,9 @@ pub(crate) fn lmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 }
 
 /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
-pub(crate) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (mut rank, mut count, mut max) = (1, None, 0);
-    let mut options = &arguments[2..];
+    let mut options = &args[2..];
     while let [option, number, rest @ ..] = options {
         match () {
             () if is(option, "rank") => {
@@ -315,8 +310,8 @@ pub(crate) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         return Err(Failure::SYNTAX);
     }
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-    let found: Vec<usize> = store.part::<List>(arguments[0])?.map_or_else(Vec::new, |list| {
-        let found = list.search(arguments[1], rank < 0, unlimited(max)).map(|(index, _)| index);
+    let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
+        let found = list.search(args[1], rank < 0, unlimited(max)).map(|(index, _)| index);
         found.skip(skipped).take(count.map_or(1, unlimited)).collect()
     });
     match (count, found.first()) {
@@ -335,11 +330,11 @@ pub(crate) fn lpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
 /// `BLPOP key ... timeout` and `BRPOP`.
 pub(crate) fn blocking_pop(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     is_head: bool,
     out: &mut dyn Output,
 ) -> Result {
-    first_with_elements(arguments, out, |key, out| {
+    first_with_elements(args, out, |key, out| {
         store.part::<List>(key)?;
         let taken = take_elements(store, key, is_head, 1).pop();
         if let Some(value) = &taken {
@@ -352,20 +347,20 @@ pub(crate) fn blocking_pop(
 }
 
 /// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
-pub(crate) fn blmove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let ends = (is_head(arguments[2])?, is_head(arguments[3])?);
-    seconds(arguments[4])?;
-    shift(store, arguments, ends, out)
+pub(crate) fn blmove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let ends = (is_head(args[2])?, is_head(args[3])?);
+    seconds(args[4])?;
+    shift(store, args, ends, out)
 }
 
 /// `BRPOPLPUSH source destination timeout`.
-pub(crate) fn brpoplpush(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    seconds(arguments[2])?;
-    shift(store, arguments, (false, true), out)
+pub(crate) fn brpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(args[2])?;
+    shift(store, args, (false, true), out)
 }
 
 /// `BLMPOP timeout numkeys key ... LEFT|RIGHT [COUNT count]`.
-pub(crate) fn blmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    seconds(arguments[0])?;
-    lmpop(store, &arguments[1..], out)
+pub(crate) fn blmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(args[0])?;
+    lmpop(store, &args[1..], out)
 }

@@ -25,8 +25,8 @@ fn names(set: Option<&Members>) -> Vec<&[u8]> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }
 
-pub(crate) fn sadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, members) = (arguments[0], &arguments[1..]);
+pub(crate) fn sadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, members) = (args[0], &args[1..]);
     let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct(new.collect()).len();
@@ -36,8 +36,8 @@ pub(crate) fn sadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-pub(crate) fn srem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, members) = (arguments[0], &arguments[1..]);
+pub(crate) fn srem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, members) = (args[0], &args[1..]);
     let set = store.part::<Members>(key)?;
     let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
     let there = distinct(there.collect());
@@ -48,8 +48,8 @@ pub(crate) fn srem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-pub(crate) fn smove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [from, to, member] = [arguments[0], arguments[1], arguments[2]];
+pub(crate) fn smove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [from, to, member] = [args[0], args[1], args[2]];
     let Some(set) = store.part::<Members>(from)? else {
         out.integer(0);
         return Ok(());
@@ -65,36 +65,36 @@ pub(crate) fn smove(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn scard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Members>(arguments[0])?.map_or(0, Members::len), out);
+pub(crate) fn scard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.part::<Members>(args[0])?.map_or(0, Members::len), out);
     Ok(())
 }
 
-pub(crate) fn sismember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let is_there = store.part::<Members>(arguments[0])?.is_some_and(|set| set.contains(arguments[1]));
+pub(crate) fn sismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_there = store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1]));
     out.integer(i64::from(is_there));
     Ok(())
 }
 
-pub(crate) fn smismember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<Members>(arguments[0])?;
-    out.array(arguments.len() - 1);
-    for member in &arguments[1..] {
+pub(crate) fn smismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<Members>(args[0])?;
+    out.array(args.len() - 1);
+    for member in &args[1..] {
         out.integer(i64::from(set.is_some_and(|set| set.contains(member))));
     }
     Ok(())
 }
 
-pub(crate) fn smembers(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<Members>(arguments[0])?;
+pub(crate) fn smembers(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<Members>(args[0])?;
     out.set(set.map_or(0, Members::len));
     set.into_iter().flat_map(Members::names).for_each(|member| out.bulk(member));
     Ok(())
 }
 
-pub(crate) fn sscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Members)?;
-    let set = store.part::<Members>(arguments[0])?;
+pub(crate) fn sscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
+    let set = store.part::<Members>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.names(), |name| name)),
@@ -112,26 +112,26 @@ pub(crate) fn sscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn srandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let mut rng = store.rng.clone();
-    let set = store.part::<Members>(arguments[0])?;
-    if arguments.len() > 2 {
+    let set = store.part::<Members>(args[0])?;
+    if args.len() > 2 {
         return Err(Failure::SYNTAX);
     }
     let entry = |index| Some((set?.nth(index)?, ()));
-    Random::parse(&arguments[1..], "")?.reply(set.map_or(0, Members::len), &mut rng, entry, |(), _| {}, out);
+    Random::parse(&args[1..], "")?.reply(set.map_or(0, Members::len), &mut rng, entry, |(), _| {}, out);
     store.rng = rng;
     Ok(())
 }
 
-pub(crate) fn spop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let count = match &arguments[1..] {
+pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let count = match &args[1..] {
         [] => None,
         [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
         _ => return Err(Failure::SYNTAX),
     };
     let mut rng = store.rng.clone();
-    let key = arguments[0];
+    let key = args[0];
     let taken: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
         let indexes = distinct_indexes(set.len(), count.unwrap_or(1), &mut rng);
         indexes.into_iter().filter_map(|index| set.nth(index)).map(<[u8]>::to_vec).collect()
@@ -203,50 +203,50 @@ fn answer(store: &Store, keys: Arguments<'_>, combine: Combine, out: &mut dyn Ou
     Ok(())
 }
 
-fn keep(store: &mut Store, arguments: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
-    let members: Vec<_> = combine(store, &arguments[1..])?.into_iter().map(<[u8]>::to_vec).collect();
-    if store.keys.table().find(arguments[0]).is_some() {
-        store.clear(arguments[0]);
+fn keep(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
+    let members: Vec<_> = combine(store, &args[1..])?.into_iter().map(<[u8]>::to_vec).collect();
+    if store.keys.table().find(args[0]).is_some() {
+        store.clear(args[0]);
     }
     if !members.is_empty() {
-        store.refresh(arguments[0]);
-        add_members(store, arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        store.refresh(args[0]);
+        add_members(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     integer_of(members.len(), out);
     Ok(())
 }
 
-pub(crate) fn sunion(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, arguments, union, out)
+pub(crate) fn sunion(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    answer(store, args, union, out)
 }
 
-pub(crate) fn sinter(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, arguments, intersection, out)
+pub(crate) fn sinter(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    answer(store, args, intersection, out)
 }
 
-pub(crate) fn sdiff(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, arguments, difference, out)
+pub(crate) fn sdiff(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    answer(store, args, difference, out)
 }
 
-pub(crate) fn sunionstore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, arguments, union, out)
+pub(crate) fn sunionstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    keep(store, args, union, out)
 }
 
-pub(crate) fn sinterstore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, arguments, intersection, out)
+pub(crate) fn sinterstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    keep(store, args, intersection, out)
 }
 
-pub(crate) fn sdiffstore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, arguments, difference, out)
+pub(crate) fn sdiffstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    keep(store, args, difference, out)
 }
 
-pub(crate) fn sintercard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let count =
-        integer(arguments[0]).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0);
+        integer(args[0]).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0);
     let count = count.ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
-    let keys = arguments.get(1..=count);
+    let keys = args.get(1..=count);
     let keys = keys.ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
-    let limit = match &arguments[count + 1..] {
+    let limit = match &args[count + 1..] {
         [] => 0,
         [arg, limit] if is(arg, "limit") => {
             let limit = integer(limit).ok().and_then(|limit| usize::try_from(limit).ok());

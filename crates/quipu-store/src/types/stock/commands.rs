@@ -11,10 +11,10 @@ pub(crate) const TIMEOUT: u64 = 10_000;
 
 /// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a null. A host then asks the other
 /// sites.
-pub(crate) fn stock(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(key) = arguments.get(1) else { return Err(Failure::MISUSE) };
+pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(key) = args.get(1) else { return Err(Failure::MISUSE) };
     let stock = stock_at(store, key)?;
-    match arguments {
+    match args {
         [action, _] if is(action, "show") => {
             out.map(4);
             out.bulk(b"left");

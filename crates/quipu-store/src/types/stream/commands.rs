@@ -145,9 +145,9 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 ///
 /// With `LATE`, the entry can be older than the last one, and gets the next free id. A site that follows a Redis needs this, because
 /// clients may have added newer entries here.
-pub(crate) fn xadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let key = arguments[0];
-    let Options { trim, only_known, is_late, rest } = Options::parse(&arguments[1..], true)?;
+pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let key = args[0];
+    let Options { trim, only_known, is_late, rest } = Options::parse(&args[1..], true)?;
     let (wanted, texts) = rest.split_first().ok_or_else(|| Failure::wrong_number("xadd"))?;
     let wanted = Wanted::parse(wanted)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
@@ -215,21 +215,21 @@ impl Wanted {
 }
 
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
-pub(crate) fn xtrim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let options = Options::parse(&arguments[1..], false)?;
-    let removed = options.trim.map_or(Ok(0), |trim| shorten(store, arguments[0], &trim))?;
+pub(crate) fn xtrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let options = Options::parse(&args[1..], false)?;
+    let removed = options.trim.map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
     integer_of(removed, out);
     Ok(())
 }
 
-pub(crate) fn xlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Stream>(arguments[0])?.map_or(0, Stream::len), out);
+pub(crate) fn xlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.part::<Stream>(args[0])?.map_or(0, Stream::len), out);
     Ok(())
 }
 
-pub(crate) fn xdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(arguments[0])?;
-    let ids = arguments[1..].iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>();
+pub(crate) fn xdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(args[0])?;
+    let ids = args[1..].iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>();
     let Some(stream) = stream else {
         out.integer(0);
         return Ok(());
@@ -240,15 +240,15 @@ pub(crate) fn xdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     ids.retain(|id| stream.has_entry(*id));
     integer_of(ids.len(), out);
     if !ids.is_empty() {
-        cut_entries(store, arguments[0], ids.into_iter().map(|id| (id, None)).collect());
+        cut_entries(store, args[0], ids.into_iter().map(|id| (id, None)).collect());
     }
     Ok(())
 }
 
 /// `XSETID key last-id [ENTRIESADDED number] [MAXDELETEDID id]`.
-pub(crate) fn xsetid(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let last = id(arguments[1], 0)?;
-    let (mut added, mut removed, mut options) = (None, None, &arguments[2..]);
+pub(crate) fn xsetid(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let last = id(args[1], 0)?;
+    let (mut added, mut removed, mut options) = (None, None, &args[2..]);
     while let [option, value, rest @ ..] = options {
         if is(option, "entriesadded") {
             let number = u64::try_from(integer(value)?);
@@ -268,7 +268,7 @@ pub(crate) fn xsetid(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     if !options.is_empty() {
         return Err(Failure::SYNTAX);
     }
-    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
         return Err(Failure::new(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
@@ -279,21 +279,16 @@ pub(crate) fn xsetid(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
-    set_last_id(store, arguments[0], last, added, removed.filter(|id| *id > Id::MIN));
+    set_last_id(store, args[0], last, added, removed.filter(|id| *id > Id::MIN));
     out.status("OK");
     Ok(())
 }
 
 /// `XRANGE key start end [COUNT count]`, and `XREVRANGE` with the ends in the other order.
-pub(crate) fn xrange(
-    store: &mut Store,
-    arguments: Arguments<'_>,
-    is_back: bool,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn xrange(store: &mut Store, args: Arguments<'_>, is_back: bool, out: &mut dyn Output) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
-    let (first, last) = (end(arguments[first], false)?, end(arguments[last], true)?);
-    let (mut max, mut options) = (None, &arguments[3..]);
+    let (first, last) = (end(args[first], false)?, end(args[last], true)?);
+    let (mut max, mut options) = (None, &args[3..]);
     while let [option, number, rest @ ..] = options
         && is(option, "count")
     {
@@ -302,7 +297,7 @@ pub(crate) fn xrange(
     if !options.is_empty() {
         return Err(Failure::SYNTAX);
     }
-    let stream = store.part::<Stream>(arguments[0])?;
+    let stream = store.part::<Stream>(args[0])?;
     if max == Some(0) && stream.is_some() {
         out.null_array();
         return Ok(());

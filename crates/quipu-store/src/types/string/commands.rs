@@ -51,13 +51,13 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
     Ok(())
 }
 
-pub(crate) fn get(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_string(store, arguments[0], out)
+pub(crate) fn get(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    reply_with_string(store, args[0], out)
 }
 
-pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.array(arguments.len());
-    for key in arguments {
+pub(crate) fn mget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    out.array(args.len());
+    for key in args {
         if out.is_full() {
             break;
         }
@@ -68,8 +68,8 @@ pub(crate) fn mget(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     Ok(())
 }
 
-pub(crate) fn strlen(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(text_or_sketch(store, arguments[0])?.len(), out);
+pub(crate) fn strlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(text_or_sketch(store, args[0])?.len(), out);
     Ok(())
 }
 
@@ -119,9 +119,9 @@ impl<'a> Options<'a> {
 }
 
 /// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
-pub(crate) fn is_claim(store: &Store, database: Database, arguments: Arguments<'_>) -> bool {
-    let has = |arg| arguments.iter().skip(2).any(|option| is(option, arg));
-    arguments.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(arguments[0])))
+pub(crate) fn is_claim(store: &Store, database: Database, args: Arguments<'_>) -> bool {
+    let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
+    args.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
 fn unit(option: &[u8]) -> Option<Unit> {
@@ -137,14 +137,14 @@ fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     }
 }
 
-pub(crate) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, value) = (arguments[0], arguments[1]);
-    if let [_, _] = arguments {
+pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, value) = (args[0], args[1]);
+    if let [_, _] = args {
         set_string(store, key, value);
         out.status("OK");
         return Ok(());
     }
-    let options = Options::parse(&arguments[2..], "set")?;
+    let options = Options::parse(&args[2..], "set")?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_sketch(store, key)?.map(Cow::into_owned) } else { None };
@@ -168,81 +168,81 @@ pub(crate) fn set(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Out
     Ok(())
 }
 
-pub(crate) fn setnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let is_there = store.get(arguments[0]).is_some();
+pub(crate) fn setnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_there = store.get(args[0]).is_some();
     if !is_there {
-        store.refresh(arguments[0]);
-        claim(store, arguments[0], arguments[1], false);
+        store.refresh(args[0]);
+        claim(store, args[0], args[1], false);
     }
     out.integer(i64::from(!is_there));
     Ok(())
 }
 
-pub(crate) fn setex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_for(store, arguments, SECONDS, "setex", out)
+pub(crate) fn setex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_for(store, args, SECONDS, "setex", out)
 }
 
-pub(crate) fn psetex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_for(store, arguments, MILLIS, "psetex", out)
+pub(crate) fn psetex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    set_for(store, args, MILLIS, "psetex", out)
 }
 
 fn set_for(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     unit: Unit,
     command: &str,
     out: &mut dyn Output,
 ) -> Result {
-    let expiry = positive(arguments[1], unit, store.now(), command)?;
-    set_string(store, arguments[0], arguments[2]);
-    store.expire_at(arguments[0], expiry);
+    let expiry = positive(args[1], unit, store.now(), command)?;
+    set_string(store, args[0], args[2]);
+    store.expire_at(args[0], expiry);
     out.status("OK");
     Ok(())
 }
 
-pub(crate) fn getset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
-    set_string(store, arguments[0], arguments[1]);
+pub(crate) fn getset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let old = string_or_sketch(store, args[0])?.map(Cow::into_owned);
+    set_string(store, args[0], args[1]);
     bulk_or_null(old.as_deref(), out);
     Ok(())
 }
 
-pub(crate) fn getdel(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
+pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let old = string_or_sketch(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
-        store.clear(arguments[0]);
+        store.clear(args[0]);
     }
     bulk_or_null(old.as_deref(), out);
     Ok(())
 }
 
-pub(crate) fn getex(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let options = Options::parse(&arguments[1..], "getex")?;
-    let value = string_or_sketch(store, arguments[0])?.map(Cow::into_owned);
+pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let options = Options::parse(&args[1..], "getex")?;
+    let value = string_or_sketch(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
-            store.expire_at(arguments[0], expiry);
+            store.expire_at(args[0], expiry);
         } else if options.persists {
-            store.persist(arguments[0]);
+            store.persist(args[0]);
         }
     }
     bulk_or_null(value.as_deref(), out);
     Ok(())
 }
 
-pub(crate) fn mset(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    write_all(store, arguments, "mset")?;
+pub(crate) fn mset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    write_all(store, args, "mset")?;
     out.status("OK");
     Ok(())
 }
 
-pub(crate) fn msetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    if !arguments.len().is_multiple_of(2) {
+pub(crate) fn msetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if !args.len().is_multiple_of(2) {
         return Err(Failure::wrong_number("msetnx"));
     }
-    let free = arguments.iter().step_by(2).all(|key| store.get(key).is_none());
+    let free = args.iter().step_by(2).all(|key| store.get(key).is_none());
     if free {
-        for [key, value] in arguments.as_chunks::<2>().0 {
+        for [key, value] in args.as_chunks::<2>().0 {
             store.refresh(key);
             claim(store, key, value, false);
         }
@@ -251,39 +251,39 @@ pub(crate) fn msetnx(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     Ok(())
 }
 
-fn write_all(store: &mut Store, arguments: Arguments<'_>, command: &str) -> Result {
-    let (pairs, []) = arguments.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
+fn write_all(store: &mut Store, args: Arguments<'_>, command: &str) -> Result {
+    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
     for [key, value] in pairs {
         set_string(store, key, value);
     }
     Ok(())
 }
 
-pub(crate) fn append(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let length = string_text(store, arguments[0])?.map_or(0, |text| text.len());
-    if length + arguments[1].len() > LONGEST {
+pub(crate) fn append(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let length = string_text(store, args[0])?.map_or(0, |text| text.len());
+    if length + args[1].len() > LONGEST {
         return Err(Failure::TOO_LONG);
     }
-    integer_of(write_part(store, arguments[0], length, arguments[1]), out);
+    integer_of(write_part(store, args[0], length, args[1]), out);
     Ok(())
 }
 
-pub(crate) fn setrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let offset = integer(arguments[1])?;
+pub(crate) fn setrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let offset = integer(args[1])?;
     let offset = usize::try_from(offset).map_err(|_| Failure::new("ERR offset is out of range"))?;
-    let length = string_text(store, arguments[0])?.map_or(0, |text| text.len());
-    if arguments[2].is_empty() {
+    let length = string_text(store, args[0])?.map_or(0, |text| text.len());
+    if args[2].is_empty() {
         integer_of(length, out);
         return Ok(());
     }
-    offset.checked_add(arguments[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
-    integer_of(write_part(store, arguments[0], offset, arguments[2]), out);
+    offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
+    integer_of(write_part(store, args[0], offset, args[2]), out);
     Ok(())
 }
 
-pub(crate) fn getrange(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (start, end) = (integer(arguments[1])?, integer(arguments[2])?);
-    let text = text_or_sketch(store, arguments[0])?;
+pub(crate) fn getrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (start, end) = (integer(args[1])?, integer(args[2])?);
+    let text = text_or_sketch(store, args[0])?;
     out.bulk(&text.get(part(text.len(), start, end)));
     Ok(())
 }

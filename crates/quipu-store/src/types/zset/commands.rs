@@ -112,9 +112,9 @@ impl Options {
     }
 }
 
-pub(crate) fn zadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (options, count) = Options::parse(&arguments[1..]);
-    let (pairs, rest) = arguments[1 + count..].as_chunks::<2>();
+pub(crate) fn zadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (options, count) = Options::parse(&args[1..]);
+    let (pairs, rest) = args[1 + count..].as_chunks::<2>();
     if pairs.is_empty() || !rest.is_empty() {
         return Err(Failure::SYNTAX);
     }
@@ -124,9 +124,9 @@ pub(crate) fn zadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
         scores.push((*member, float(score).ok_or(Failure::NOT_FLOAT)?));
     }
     if options.increments {
-        return increment(store, arguments[0], scores[0], &options, out);
+        return increment(store, args[0], scores[0], &options, out);
     }
-    let (added, changed) = add(store, arguments[0], &scores, &options)?;
+    let (added, changed) = add(store, args[0], &scores, &options)?;
     integer_of(if options.counts_changes { added + changed } else { added }, out);
     Ok(())
 }
@@ -156,15 +156,9 @@ fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options
     Ok((added, changed))
 }
 
-pub(crate) fn zincrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let by = float(arguments[1]).ok_or(Failure::NOT_FLOAT)?;
-    increment(
-        store,
-        arguments[0],
-        (arguments[2], by),
-        &Options { increments: true, ..Options::default() },
-        out,
-    )
+pub(crate) fn zincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let by = float(args[1]).ok_or(Failure::NOT_FLOAT)?;
+    increment(store, args[0], (args[2], by), &Options { increments: true, ..Options::default() }, out)
 }
 
 /// Adds to a score. The increments of all sites add up, unless the result is infinite or an increment has too many decimal places.
@@ -193,21 +187,21 @@ fn increment(
     Ok(())
 }
 
-pub(crate) fn zrem(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<SortedSet>(arguments[0])?;
-    let mut there = arguments[1..].to_vec();
+pub(crate) fn zrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<SortedSet>(args[0])?;
+    let mut there = args[1..].to_vec();
     there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
     there.sort_unstable();
     there.dedup();
     if !there.is_empty() {
-        remove_scores(store, arguments[0], &there);
+        remove_scores(store, args[0], &there);
     }
     integer_of(there.len(), out);
     Ok(())
 }
 
-pub(crate) fn zcard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<SortedSet>(arguments[0])?.map_or(0, SortedSet::len), out);
+pub(crate) fn zcard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    integer_of(store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len), out);
     Ok(())
 }
 
@@ -218,34 +212,34 @@ fn double_or_null(score: Option<f64>, out: &mut dyn Output) {
     }
 }
 
-pub(crate) fn zscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    double_or_null(store.part::<SortedSet>(arguments[0])?.and_then(|set| set.score(arguments[1])), out);
+pub(crate) fn zscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    double_or_null(store.part::<SortedSet>(args[0])?.and_then(|set| set.score(args[1])), out);
     Ok(())
 }
 
-pub(crate) fn zmscore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<SortedSet>(arguments[0])?;
-    out.array(arguments.len() - 1);
-    arguments[1..].iter().for_each(|member| double_or_null(set.and_then(|set| set.score(member)), out));
+pub(crate) fn zmscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<SortedSet>(args[0])?;
+    out.array(args.len() - 1);
+    args[1..].iter().for_each(|member| double_or_null(set.and_then(|set| set.score(member)), out));
     Ok(())
 }
 
-pub(crate) fn zrank(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    rank(store, arguments, out, |rank, _| rank)
+pub(crate) fn zrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    rank(store, args, out, |rank, _| rank)
 }
 
-pub(crate) fn zrevrank(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    rank(store, arguments, out, |rank, len| len - 1 - rank)
+pub(crate) fn zrevrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    rank(store, args, out, |rank, len| len - 1 - rank)
 }
 
 fn rank(
     store: &Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     out: &mut dyn Output,
     shown: impl Fn(usize, usize) -> usize,
 ) -> Result {
-    let found = store.part::<SortedSet>(arguments[0])?.and_then(|set| {
-        let rank = set.rank(set.score(arguments[1])?, arguments[1]);
+    let found = store.part::<SortedSet>(args[0])?.and_then(|set| {
+        let rank = set.rank(set.score(args[1])?, args[1]);
         Some(shown(rank, set.len()))
     });
     match found {
@@ -255,19 +249,19 @@ fn rank(
     Ok(())
 }
 
-pub(crate) fn zrandmember(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let random = Random::parse(&arguments[1..], "withscores")?;
+pub(crate) fn zrandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let random = Random::parse(&args[1..], "withscores")?;
     let mut rng = store.rng.clone();
-    let set = store.part::<SortedSet>(arguments[0])?;
+    let set = store.part::<SortedSet>(args[0])?;
     let entry = |index| set?.nth(index);
     random.reply(set.map_or(0, SortedSet::len), &mut rng, entry, |score, out| out.double(score), out);
     store.rng = rng;
     Ok(())
 }
 
-pub(crate) fn zscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let scan = Scan::of_parts(store.has_small_encoding(arguments[0]), arguments, Scanned::Members)?;
-    let set = store.part::<SortedSet>(arguments[0])?;
+pub(crate) fn zscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
+    let set = store.part::<SortedSet>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
@@ -291,22 +285,22 @@ pub(crate) fn zscan(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn zpopmin(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    pop(store, arguments, false, out)
+pub(crate) fn zpopmin(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    pop(store, args, false, out)
 }
 
-pub(crate) fn zpopmax(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    pop(store, arguments, true, out)
+pub(crate) fn zpopmax(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    pop(store, args, true, out)
 }
 
-fn pop(store: &mut Store, arguments: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
-    let count = match &arguments[1..] {
+fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+    let count = match &args[1..] {
         [] => None,
         [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
         _ => return Err(Failure::SYNTAX),
     };
-    store.part::<SortedSet>(arguments[0])?;
-    let taken = take(store, arguments[0], count.unwrap_or(1), is_last);
+    store.part::<SortedSet>(args[0])?;
+    let taken = take(store, args[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
         (None, [(member, score)]) => {
             out.array(2);
@@ -337,12 +331,12 @@ pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
-pub(crate) fn zmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let more_than_0 = |text: &[u8]| {
         integer(text).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0)
     };
-    let count = more_than_0(arguments[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
-    let (keys, options) = arguments[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
+    let count = more_than_0(args[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
+    let (keys, options) = args[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
     let (end, count) = match options {
         [end] => (end, 1),
         [end, arg, count] if is(arg, "count") => {
@@ -374,11 +368,11 @@ pub(crate) fn zmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn O
 /// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
 pub(crate) fn blocking_pop(
     store: &mut Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     is_last: bool,
     out: &mut dyn Output,
 ) -> Result {
-    first_with_elements(arguments, out, |key, out| {
+    first_with_elements(args, out, |key, out| {
         store.part::<SortedSet>(key)?;
         let taken = take(store, key, 1, is_last).pop();
         if let Some((member, score)) = &taken {
@@ -392,7 +386,7 @@ pub(crate) fn blocking_pop(
 }
 
 /// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`.
-pub(crate) fn bzmpop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    seconds(arguments[0])?;
-    zmpop(store, &arguments[1..], out)
+pub(crate) fn bzmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    seconds(args[0])?;
+    zmpop(store, &args[1..], out)
 }

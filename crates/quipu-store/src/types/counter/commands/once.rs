@@ -13,12 +13,12 @@ use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::{AnyChange, Kind};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
-pub(crate) fn incrby(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, by) = (arguments[0], integer(arguments[1])?);
-    if !is(arguments[2], "id") {
+pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, by) = (args[0], integer(args[1])?);
+    if !is(args[2], "id") {
         return Err(Failure::MISUSE);
     }
-    let (sum, new) = look(store, key, by, arguments[3])?;
+    let (sum, new) = look(store, key, by, args[3])?;
     if let Some(id) = new {
         store.refresh(key);
         count_once(store, key, id, by);

@@ -13,10 +13,10 @@ type Place = (u64, u64);
 
 /// `QUIPU.FROM source [position [AFTER previous]]`: notes that the events up to a position are counted. Replies with null if they
 /// are already, or if others than the `previous` ones were counted before. Without a position, replies with the last one.
-pub(crate) fn from(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let known = store.string(arguments[0])?.map(std::borrow::Cow::into_owned);
+pub(crate) fn from(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
     let last = known.as_deref().map_or(Ok((0, 0)), place)?;
-    let (position, previous) = match arguments[1..] {
+    let (position, previous) = match args[1..] {
         [] => {
             bulk_or_null(known.as_deref(), out);
             return Ok(());
@@ -28,8 +28,8 @@ pub(crate) fn from(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Ou
     if place(position)? <= last || previous != last {
         out.null();
     } else {
-        store.refresh(arguments[0]);
-        claim(store, arguments[0], position, false);
+        store.refresh(args[0]);
+        claim(store, args[0], position, false);
         out.status("OK");
     }
     Ok(())

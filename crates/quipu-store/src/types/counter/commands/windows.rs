@@ -80,8 +80,8 @@ fn millis(time: i64, now: u64) -> Result<u64> {
 }
 
 /// `QUIPU.WINDOW`: adds to a window, or counts what is in it.
-pub(crate) fn window(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    match arguments {
+pub(crate) fn window(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    match args {
         [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
         [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
         _ => Err(Failure::MISUSE),
@@ -89,10 +89,10 @@ pub(crate) fn window(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 /// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
-fn add(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, by, now) = (arguments[0], integer(arguments[1])?, store.now());
+fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, by, now) = (args[0], integer(args[1])?, store.now());
     let window = Window::read(store, key)?;
-    let options = Options::parse(&arguments[2..], now, &window)?;
+    let options = Options::parse(&args[2..], now, &window)?;
     let sum = window.sum(now.saturating_sub(options.length()));
     // An event that comes too late belongs to no window.
     if options.at + options.length() <= now {
@@ -128,9 +128,9 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 }
 
 /// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
-fn count(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (window, now) = (Window::read(store, arguments[0])?, store.now());
-    let options = Options::parse(&arguments[1..], now, &window)?;
+fn count(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (window, now) = (Window::read(store, args[0])?, store.now());
+    let options = Options::parse(&args[1..], now, &window)?;
     out.integer(window.sum(now.saturating_sub(options.length())));
     Ok(())
 }

@@ -111,8 +111,8 @@ impl Options {
 }
 
 /// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
-pub(crate) fn xclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, rest @ ..] = arguments else { return Err(Failure::SYNTAX) };
+pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, name, consumer, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
     let (idle, now) = (least_idle(idle, "XCLAIM")?, store.now());
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
@@ -147,8 +147,8 @@ pub(crate) fn xclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
-pub(crate) fn xautoclaim(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, first, options @ ..] = arguments else { return Err(Failure::SYNTAX) };
+pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [key, name, consumer, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
     let (idle, first, now) = (least_idle(idle, "XAUTOCLAIM")?, end(first, false)?, store.now());
     let (mut count, mut only_ids, mut options) = (100, false, options);
     while let [option, rest @ ..] = options {

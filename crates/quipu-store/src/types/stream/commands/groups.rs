@@ -75,42 +75,42 @@ pub(crate) fn text(name: &[u8]) -> String {
 }
 
 /// `XGROUP DESTROY key group`.
-pub(crate) fn destroy(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(arguments[0])?.ok_or(NO_STREAM)?;
-    let is_there = stream.group(arguments[1]).is_some();
+pub(crate) fn destroy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
+    let is_there = stream.group(args[1]).is_some();
     if is_there {
-        change_group(store, arguments[0], arguments[1], 0, GroupChange::End);
+        change_group(store, args[0], args[1], 0, GroupChange::End);
     }
     out.integer(i64::from(is_there));
     Ok(())
 }
 
 /// `XGROUP CREATECONSUMER key group consumer`.
-pub(crate) fn create_consumer(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let group = existing(store, arguments)?;
-    let is_new = !group.has_consumer(arguments[2]);
+pub(crate) fn create_consumer(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let group = existing(store, args)?;
+    let is_new = !group.has_consumer(args[2]);
     if is_new {
-        give(store, arguments[0], (arguments[1], group.birth), (arguments[2], store.now()), Vec::new(), None);
+        give(store, args[0], (args[1], group.birth), (args[2], store.now()), Vec::new(), None);
     }
     out.integer(i64::from(is_new));
     Ok(())
 }
 
 /// `XGROUP DELCONSUMER key group consumer`.
-pub(crate) fn delete_consumer(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let group = existing(store, arguments)?;
-    let pending = group.pending.count_of(arguments[2]);
-    if group.has_consumer(arguments[2]) {
-        change_group(store, arguments[0], arguments[1], 0, GroupChange::Leave(Bytes::new(arguments[2])));
+pub(crate) fn delete_consumer(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let group = existing(store, args)?;
+    let pending = group.pending.count_of(args[2]);
+    if group.has_consumer(args[2]) {
+        change_group(store, args[0], args[1], 0, GroupChange::Leave(Bytes::new(args[2])));
     }
     integer_of(pending, out);
     Ok(())
 }
 
 /// Returns the group that a subcommand needs.
-fn existing<'a>(store: &'a Store, arguments: Arguments<'_>) -> Result<&'a Group> {
-    let stream = store.part::<Stream>(arguments[0])?.ok_or(NO_STREAM)?;
-    stream.group(arguments[1]).ok_or_else(|| no_such_group(arguments[0], arguments[1]))
+fn existing<'a>(store: &'a Store, args: Arguments<'_>) -> Result<&'a Group> {
+    let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
+    stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))
 }
 
 pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> Failure {
@@ -141,15 +141,15 @@ fn options(mut args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool,
 }
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
-pub(crate) fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, name) = (arguments[0], arguments[1]);
-    let (makes_stream, read) = options(&arguments[3..], b"CREATE", true)?;
+pub(crate) fn create(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, name) = (args[0], args[1]);
+    let (makes_stream, read) = options(&args[3..], b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && !makes_stream {
         return Err(NO_STREAM);
     }
-    let place = place(stream, arguments[2])?;
+    let place = place(stream, args[2])?;
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
         return Err(Failure::new("BUSYGROUP Consumer Group name already exists"));
     }
@@ -163,16 +163,16 @@ pub(crate) fn create(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
 }
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
-pub(crate) fn set_place(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (_, read) = options(&arguments[3..], b"SETID", false)?;
-    let group = existing(store, arguments)?;
+pub(crate) fn set_place(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (_, read) = options(&args[3..], b"SETID", false)?;
+    let group = existing(store, args)?;
     let (birth, turn) = (group.birth, group.turn + 1);
-    let place = match arguments[2] {
+    let place = match args[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),
-        text => place(store.part::<Stream>(arguments[0])?, text)?,
+        text => place(store.part::<Stream>(args[0])?, text)?,
     };
-    begin(store, arguments[0], (arguments[1], birth), place, (turn, read));
+    begin(store, args[0], (args[1], birth), place, (turn, read));
     out.status("OK");
     Ok(())
 }
@@ -223,8 +223,8 @@ enum Found {
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xreadgroup(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let reading = Reading::parse(arguments, true)?;
+pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let reading = Reading::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
     let max = if reading.count == 0 { usize::MAX } else { reading.count };
     let mut found = Vec::new();
@@ -309,26 +309,26 @@ fn write_at(stream: &Stream, id: Id, out: &mut dyn Output) {
 }
 
 /// `XACK key group id [id ...]`.
-pub(crate) fn xack(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let group = store.part::<Stream>(arguments[0])?.and_then(|stream| stream.group(arguments[1]));
+pub(crate) fn xack(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let group = store.part::<Stream>(args[0])?.and_then(|stream| stream.group(args[1]));
     let Some(group) = group else {
         out.integer(0);
         return Ok(());
     };
-    let mut ids = arguments[2..].iter().map(|text| id(text, 0)).collect::<Result<Vec<Id>>>()?;
+    let mut ids = args[2..].iter().map(|text| id(text, 0)).collect::<Result<Vec<Id>>>()?;
     ids.sort_unstable();
     ids.dedup();
     ids.retain(|id| group.pending.at(*id).is_some());
     integer_of(ids.len(), out);
     if !ids.is_empty() {
-        change_group(store, arguments[0], arguments[1], 0, GroupChange::Acknowledge(ids));
+        change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(ids));
     }
     Ok(())
 }
 
 /// `XPENDING key group [[IDLE time] start end count [consumer]]`.
-pub(crate) fn xpending(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, name, mut range) = (arguments[0], arguments[1], &arguments[2..]);
+pub(crate) fn xpending(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (key, name, mut range) = (args[0], args[1], &args[2..]);
     if range.is_empty() {
         let (_, group) = find_group(store, key, name, "")?;
         summarize(group, out);

@@ -11,9 +11,9 @@ use crate::types::stream::pending::Pending;
 use crate::types::stream::{STREAM_NODE, Stream};
 
 /// `XINFO STREAM key [FULL [COUNT count]]`.
-pub(crate) fn xinfo_stream(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
-    match arguments[1..] {
+pub(crate) fn xinfo_stream(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    match args[1..] {
         [] => describe(stream, out),
         [full] if is(full, "full") => describe_all(stream, 10, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
@@ -25,14 +25,14 @@ pub(crate) fn xinfo_stream(store: &mut Store, arguments: Arguments<'_>, out: &mu
     Ok(())
 }
 
-pub(crate) fn xinfo_groups(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    groups(store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?, out);
+pub(crate) fn xinfo_groups(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    groups(store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?, out);
     Ok(())
 }
 
-pub(crate) fn xinfo_consumers(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(arguments[0])?.ok_or(Failure::NO_SUCH_KEY)?;
-    let group = stream.group(arguments[1]).ok_or_else(|| no_such_group(arguments[0], arguments[1]))?;
+pub(crate) fn xinfo_consumers(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let group = stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))?;
     consumers(group, store.now(), out);
     Ok(())
 }

@@ -104,9 +104,9 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
 }
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xread(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let reading = Reading::parse(arguments, false)?;
-    let has_waited = arguments.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
+pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let reading = Reading::parse(args, false)?;
+    let has_waited = args.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
     let max = match reading.count {
         0 if has_waited => MAX_ENTRIES,
         0 => usize::MAX,

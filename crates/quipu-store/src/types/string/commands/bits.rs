@@ -34,23 +34,23 @@ fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
     Ok((has(&string, at), string.len()))
 }
 
-pub(crate) fn setbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let at = position(arguments[1])?;
-    let is_one = match integer(arguments[2]) {
+pub(crate) fn setbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let at = position(args[1])?;
+    let is_one = match integer(args[2]) {
         Ok(0) => false,
         Ok(1) => true,
         _ => return Err(Failure::new("ERR bit is not an integer or out of range")),
     };
     store.require(BITS, "bitmaps")?;
-    let (old, length) = bit_of(store, arguments[0], at)?;
-    set_bit(store, arguments[0], at, is_one, (old, length));
+    let (old, length) = bit_of(store, args[0], at)?;
+    set_bit(store, args[0], at, is_one, (old, length));
     out.integer(old.into());
     Ok(())
 }
 
-pub(crate) fn getbit(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let at = position(arguments[1])?;
-    out.integer(bit_of(store, arguments[0], at)?.0.into());
+pub(crate) fn getbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let at = position(args[1])?;
+    out.integer(bit_of(store, args[0], at)?.0.into());
     Ok(())
 }
 
@@ -69,12 +69,12 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<
     Ok(bits(start)..bits(end).max(bits(start)))
 }
 
-pub(crate) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(string) = string_text(store, arguments[0])? else {
+pub(crate) fn bitcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let Some(string) = string_text(store, args[0])? else {
         out.integer(0);
         return Ok(());
     };
-    let bits = match &arguments[1..] {
+    let bits = match &args[1..] {
         [] => 0..8 * string.len(),
         [start, end, unit @ ..] if unit.len() <= 1 => {
             let ends = [integer(start)?, integer(end)?];
@@ -96,17 +96,17 @@ pub(crate) fn bitcount(store: &mut Store, arguments: Arguments<'_>, out: &mut dy
     Ok(())
 }
 
-pub(crate) fn bitpos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let is_one = match integer(arguments[1])? {
+pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let is_one = match integer(args[1])? {
         0 => false,
         1 => true,
         _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(string) = string_text(store, arguments[0])? else {
+    let Some(string) = string_text(store, args[0])? else {
         out.integer(if is_one { -1 } else { 0 });
         return Ok(());
     };
-    let (bits, has_end) = match &arguments[2..] {
+    let (bits, has_end) = match &args[2..] {
         [] => (0..8 * string.len(), false),
         [start] => (range([integer(start)?, -1], &[], string.len())?, false),
         [start, end, unit @ ..] => {
@@ -146,8 +146,8 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     None
 }
 
-pub(crate) fn bitop(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [operation, target, keys @ ..] = arguments else { return Err(Failure::SYNTAX) };
+pub(crate) fn bitop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let [operation, target, keys @ ..] = args else { return Err(Failure::SYNTAX) };
     let result = joined(store, operation, keys)?;
     if !result.is_empty() {
         set_string(store, target, &result);
@@ -302,16 +302,16 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
     Ok(fields)
 }
 
-pub(crate) fn bitfield(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let fields = fields(&arguments[1..])?;
-    string_text(store, arguments[0])?;
+pub(crate) fn bitfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let fields = fields(&args[1..])?;
+    string_text(store, args[0])?;
     let mut replies = vec![None; fields.len()];
     let mut order: Vec<_> = fields.iter().enumerate().collect();
     ordered::sort_by_key(&mut order, |(_, field)| field.bits.start);
     for near in order.chunk_by_mut(|(_, one), (_, next)| next.bits.start / 8 - one.bits.start / 8 <= MAX_GAP)
     {
         ordered::sort_by_key(near, |(index, _)| *index);
-        run_fields(store, arguments[0], near, &mut replies)?;
+        run_fields(store, args[0], near, &mut replies)?;
     }
     out.array(replies.len());
     for reply in replies {
@@ -355,9 +355,9 @@ fn run_fields(
     Ok(())
 }
 
-pub(crate) fn bitfield_ro(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    if fields(&arguments[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
+pub(crate) fn bitfield_ro(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    if fields(&args[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
         return Err(Failure::new("ERR BITFIELD_RO only supports the GET subcommand"));
     }
-    bitfield(store, arguments, out)
+    bitfield(store, args, out)
 }

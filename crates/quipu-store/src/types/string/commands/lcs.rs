@@ -11,14 +11,14 @@ struct Common {
     matches: Vec<([usize; 2], usize)>,
 }
 
-pub(crate) fn lcs(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lcs(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let string = |key| {
         let string = store.string(key);
         string.map_err(|_| Failure::new("ERR The specified keys must contain string values"))
     };
-    let [one, other] = [string(arguments[0])?, string(arguments[1])?].map(Option::unwrap_or_default);
+    let [one, other] = [string(args[0])?, string(args[1])?].map(Option::unwrap_or_default);
     let (mut only_length, mut with_matches, mut with_lengths, mut least) = (false, false, false, 0);
-    let mut options = &arguments[2..];
+    let mut options = &args[2..];
     while let Some((option, mut rest)) = options.split_first() {
         match () {
             () if is(option, "len") => only_length = true,

@@ -28,10 +28,10 @@ fn write_place(Place(parts): Place, out: &mut dyn Output) {
     }
 }
 
-pub(crate) fn geoadd(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn geoadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let is_option = |arg: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(arg, option));
-    let options = arguments[1..].iter().take_while(is_option).count();
-    let (options, places) = arguments.split_at(1 + options);
+    let options = args[1..].iter().take_while(is_option).count();
+    let (options, places) = args.split_at(1 + options);
     let (places, rest) = places.as_chunks::<3>();
     let has = |name| options[1..].iter().any(|option| is(option, name));
     if !rest.is_empty() || has("nx") && has("xx") {
@@ -50,10 +50,10 @@ fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Place> {
     set?.score(member).map(Place::of_score)
 }
 
-pub(crate) fn geopos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<SortedSet>(arguments[0])?;
-    out.array(arguments.len() - 1);
-    for member in &arguments[1..] {
+pub(crate) fn geopos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<SortedSet>(args[0])?;
+    out.array(args.len() - 1);
+    for member in &args[1..] {
         match place_of(set, member) {
             Some(place) => write_place(place, out),
             None => out.null_array(),
@@ -62,10 +62,10 @@ pub(crate) fn geopos(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn 
     Ok(())
 }
 
-pub(crate) fn geohash(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let set = store.part::<SortedSet>(arguments[0])?;
-    out.array(arguments.len() - 1);
-    for member in &arguments[1..] {
+pub(crate) fn geohash(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let set = store.part::<SortedSet>(args[0])?;
+    out.array(args.len() - 1);
+    for member in &args[1..] {
         match place_of(set, member) {
             Some(place) => out.bulk(&place.name()),
             None => out.null(),
@@ -88,14 +88,14 @@ fn write_distance(distance: f64, out: &mut dyn Output) {
     out.bulk(format!("{}.{:04}", parts / 10_000, parts % 10_000).as_bytes());
 }
 
-pub(crate) fn geodist(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let unit = match &arguments[3..] {
+pub(crate) fn geodist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let unit = match &args[3..] {
         [] => 1.0,
         [arg] => unit(arg)?,
         _ => return Err(Failure::SYNTAX),
     };
-    let set = store.part::<SortedSet>(arguments[0])?;
-    match (place_of(set, arguments[1]), place_of(set, arguments[2])) {
+    let set = store.part::<SortedSet>(args[0])?;
+    match (place_of(set, args[1]), place_of(set, args[2])) {
         (Some(one), Some(other)) => write_distance(one.distance(other) / unit, out),
         _ => out.null(),
     }
@@ -147,27 +147,27 @@ struct Found<'a> {
 }
 
 impl<'a, 'b> Search<'a, 'b> {
-    fn parse(store: &'a Store, form: Form, can_store: bool, arguments: &[&'b [u8]]) -> Result<Self> {
-        let (target, arguments) = match form {
-            Form::SearchStore => (Some(arguments[0]), &arguments[1..]),
-            _ => (None, arguments),
+    fn parse(store: &'a Store, form: Form, can_store: bool, args: &[&'b [u8]]) -> Result<Self> {
+        let (target, args) = match form {
+            Form::SearchStore => (Some(args[0]), &args[1..]),
+            _ => (None, args),
         };
-        let mut search = Self { set: store.part::<SortedSet>(arguments[0])?, target, ..Self::default() };
+        let mut search = Self { set: store.part::<SortedSet>(args[0])?, target, ..Self::default() };
         let is_search = matches!(form, Form::Search | Form::SearchStore);
         let mut args = match form {
             Form::Radius => {
-                search.parse_area(b"fromlonlat", &arguments[1..])?;
-                search.parse_area(b"byradius", &arguments[3..])?;
-                &arguments[5..]
+                search.parse_area(b"fromlonlat", &args[1..])?;
+                search.parse_area(b"byradius", &args[3..])?;
+                &args[5..]
             }
             Form::RadiusByMember => {
-                search.parse_area(b"frommember", &arguments[1..])?;
+                search.parse_area(b"frommember", &args[1..])?;
                 if search.set.is_some() {
-                    search.parse_area(b"byradius", &arguments[2..])?;
+                    search.parse_area(b"byradius", &args[2..])?;
                 }
-                &arguments[4..]
+                &args[4..]
             }
-            Form::Search | Form::SearchStore => &arguments[1..],
+            Form::Search | Form::SearchStore => &args[1..],
         };
         while let Some((option, rest)) = args.split_first() {
             let mut used = if is_search { search.parse_area(option, rest)? } else { 0 };
@@ -318,8 +318,8 @@ impl<'a, 'b> Search<'a, 'b> {
 }
 
 /// Returns the position of the key after the last `STORE` or `STOREDIST` of `GEORADIUS` and its relative.
-pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
-    let mut args = arguments.iter().enumerate().skip(4);
+pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
+    let mut args = args.iter().enumerate().skip(4);
     let mut target = None;
     while let Some((at, arg)) = args.next() {
         if (is(arg, "store") || is(arg, "storedist")) && args.next().is_some() {
@@ -330,13 +330,8 @@ pub(crate) fn target(arguments: &[&[u8]]) -> Option<usize> {
 }
 
 /// Replies with the members in an area, or stores them.
-pub(crate) fn search(
-    store: &mut Store,
-    arguments: Arguments<'_>,
-    form: Form,
-    out: &mut dyn Output,
-) -> Result {
-    let search = Search::parse(store, form, true, arguments)?;
+pub(crate) fn search(store: &mut Store, args: Arguments<'_>, form: Form, out: &mut dyn Output) -> Result {
+    let search = Search::parse(store, form, true, args)?;
     let Some(target) = search.target else {
         search.write(out);
         return Ok(());
@@ -349,12 +344,7 @@ pub(crate) fn search(
 }
 
 /// Replies with the members in an area.
-pub(crate) fn search_only(
-    store: &Store,
-    arguments: Arguments<'_>,
-    form: Form,
-    out: &mut dyn Output,
-) -> Result {
-    Search::parse(store, form, false, arguments)?.write(out);
+pub(crate) fn search_only(store: &Store, args: Arguments<'_>, form: Form, out: &mut dyn Output) -> Result {
+    Search::parse(store, form, false, args)?.write(out);
     Ok(())
 }

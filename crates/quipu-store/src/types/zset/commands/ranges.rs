@@ -194,43 +194,38 @@ pub(crate) fn write_members<'a>(
 /// Replies with a range. `form` is the order that the name of the command says.
 pub(crate) fn range(
     store: &Store,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     form: Option<(By, bool)>,
     out: &mut dyn Output,
 ) -> Result {
-    let query = Query::parse(&arguments[1..], form, false)?;
-    let members = store.part::<SortedSet>(arguments[0])?.map_or_else(Vec::new, |set| query.members(set));
+    let query = Query::parse(&args[1..], form, false)?;
+    let members = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| query.members(set));
     write_members(members.into_iter(), query.with_scores, out);
     Ok(())
 }
 
-pub(crate) fn zrangestore(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let query = Query::parse(&arguments[2..], None, true)?;
-    let members = store.part::<SortedSet>(arguments[1])?.map_or_else(Vec::new, |set| query.members(set));
+pub(crate) fn zrangestore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let query = Query::parse(&args[2..], None, true)?;
+    let members = store.part::<SortedSet>(args[1])?.map_or_else(Vec::new, |set| query.members(set));
     let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    keep_scores(store, arguments[0], &members, out)
+    keep_scores(store, args[0], &members, out)
 }
 
 /// Replies with the number of members in a range.
-pub(crate) fn count_range(store: &Store, arguments: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
-    let ends = Ends::parse(by, arguments[1], arguments[2])?;
-    integer_of(store.part::<SortedSet>(arguments[0])?.map_or(0, |set| ends.ranks(set, false).len()), out);
+pub(crate) fn count_range(store: &Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
+    let ends = Ends::parse(by, args[1], args[2])?;
+    integer_of(store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()), out);
     Ok(())
 }
 
 /// Removes the members in a range.
-pub(crate) fn remove_range(
-    store: &mut Store,
-    arguments: Arguments<'_>,
-    by: By,
-    out: &mut dyn Output,
-) -> Result {
-    let ends = Ends::parse(by, arguments[1], arguments[2])?;
-    let members: Vec<Vec<u8>> = store.part::<SortedSet>(arguments[0])?.map_or_else(Vec::new, |set| {
+pub(crate) fn remove_range(store: &mut Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
+    let ends = Ends::parse(by, args[1], args[2])?;
+    let members: Vec<Vec<u8>> = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| {
         set.range(ends.ranks(set, false)).map(|(member, _)| member.to_vec()).collect()
     });
     if !members.is_empty() {
-        remove_scores(store, arguments[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        remove_scores(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     integer_of(members.len(), out);
     Ok(())

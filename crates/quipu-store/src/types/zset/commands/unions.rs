@@ -199,11 +199,11 @@ fn combine<'a>(
 pub(crate) fn answer(
     store: &Store,
     command: &str,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
-    let (members, options) = combine(store, command, arguments, operation, (false, false))?;
+    let (members, options) = combine(store, command, args, operation, (false, false))?;
     write_members(members.into_iter(), options.with_scores, out);
     Ok(())
 }
@@ -211,17 +211,17 @@ pub(crate) fn answer(
 pub(crate) fn keep(
     store: &mut Store,
     command: &str,
-    arguments: Arguments<'_>,
+    args: Arguments<'_>,
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
-    let (members, _) = combine(store, command, &arguments[1..], operation, (true, false))?;
+    let (members, _) = combine(store, command, &args[1..], operation, (true, false))?;
     let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    keep_scores(store, arguments[0], &members, out)
+    keep_scores(store, args[0], &members, out)
 }
 
-pub(crate) fn zintercard(store: &mut Store, arguments: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (members, _) = combine(store, "zintercard", arguments, Operation::Intersection, (false, true))?;
+pub(crate) fn zintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let (members, _) = combine(store, "zintercard", args, Operation::Intersection, (false, true))?;
     integer_of(members.len(), out);
     Ok(())
 }
