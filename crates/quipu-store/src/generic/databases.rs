@@ -1,11 +1,9 @@
 //! Databases: their sizes, and moving keys between them.
 
-#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
-
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};
 use crate::keyspace::{NEVER, Object};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::protocol::{Arguments, Failure, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
 
 const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
@@ -29,8 +27,7 @@ pub(crate) fn dbsize(
     out: &mut dyn Output,
 ) -> Result {
     store.keys.count_hidden(usize::MAX);
-    integer_of(store.len_of(database), out);
-    Ok(())
+    reply(out, store.len_of(database))
 }
 
 pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -39,8 +36,7 @@ pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Out
         clear_all(store, None);
     }
     store.tracking.note_all();
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 pub(crate) fn flushdb(
@@ -56,8 +52,7 @@ pub(crate) fn flushdb(
         clear_all(store, Some(database.place()));
     }
     store.tracking.note_all();
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 fn check_mode(mode: Arguments<'_>) -> Result {
@@ -92,8 +87,7 @@ pub(crate) fn move_key(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
         return Err(SAME);
     }
     let is_moved = store.get(&to).is_none() && rename_key(store, args[0], &to)?;
-    out.integer(i64::from(is_moved));
-    Ok(())
+    reply(out, is_moved)
 }
 
 /// `SWAPDB one other`.
@@ -105,6 +99,5 @@ pub(crate) fn swapdb(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     if one != other {
         store.swap(one, other).map_err(Failure::new)?;
     }
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }

@@ -6,7 +6,7 @@ use quipu_rdb::{Value, open_dump, read_sketch, seal_dump};
 
 use crate::format::{LISTS, SCORES, STREAMS};
 use crate::keyspace::put_content;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 use crate::types::hll::commands::add_registers;
 use crate::types::hll::sketch_of;
@@ -26,17 +26,12 @@ const MALFORMED: Failure = Failure::new("ERR Bad data format");
 /// The version of the format that Redis 7.0 writes.
 const VERSION: u16 = 10;
 
-#[expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
+/// `DUMP key`.
 pub(crate) fn dump(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    match store.get(args[0]) {
-        Some(content) => {
-            let mut bytes = Vec::new();
-            put_content(&mut bytes, content, None, &store.incarnations);
-            out.bulk(&seal_dump(bytes, VERSION));
-        }
-        None => out.null(),
-    }
-    Ok(())
+    let Some(content) = store.get(args[0]) else { return reply(out, Null) };
+    let mut bytes = Vec::new();
+    put_content(&mut bytes, content, None, &store.incarnations);
+    reply(out, seal_dump(bytes, VERSION))
 }
 
 /// Fails if a value is empty, or some site cannot read its type yet.
@@ -84,8 +79,7 @@ pub(crate) fn restore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);
     }
-    let span =
-        u64::try_from(integer(span)?).map_err(|_| Failure::new("ERR Invalid TTL value, must be >= 0"))?;
+    let span: u64 = unsigned(span, "ERR Invalid TTL value, must be >= 0")?;
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
     // The source of a replay removes expired fields itself.
     let now = if store.replay.is_running() { 0 } else { store.now() };
@@ -101,11 +95,11 @@ pub(crate) fn restore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
         }
         store.keys.restore_uses(key, idle, frequency);
     }
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// The options of `RESTORE`.
+#[derive(Default)]
 struct RestoreOptions {
     replaces: bool,
     is_absolute: bool,
@@ -114,29 +108,24 @@ struct RestoreOptions {
     frequency: Option<u8>,
 }
 
-fn options_in(options: &[&[u8]]) -> Result<RestoreOptions> {
-    let mut replaces = false;
-    let mut is_absolute = false;
-    let mut idle = None;
-    let mut frequency = None;
-    let mut rest = options.iter();
-    while let Some(option) = rest.next() {
+fn options_in(args: Arguments<'_>) -> Result<RestoreOptions> {
+    let mut parsed = RestoreOptions::default();
+    let mut options = OptionParser(args);
+    while options.has_more() {
+        let (has_idle, has_frequency) = (parsed.idle.is_some(), parsed.frequency.is_some());
         match () {
-            () if is(option, "replace") => replaces = true,
-            () if is(option, "absttl") => is_absolute = true,
-            () if is(option, "idletime") && frequency.is_none() => {
-                let seconds = u64::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
-                idle = Some(seconds.map_err(|_| Failure::new("ERR Invalid IDLETIME value, must be >= 0"))?);
+            () if options.flag("replace") => parsed.replaces = true,
+            () if options.flag("absttl") => parsed.is_absolute = true,
+            () if !has_frequency && let Some(seconds) = options.value("idletime") => {
+                parsed.idle = Some(unsigned(seconds, "ERR Invalid IDLETIME value, must be >= 0")?);
             }
-            () if is(option, "freq") && idle.is_none() => {
-                let count = u8::try_from(integer(rest.next().ok_or(Failure::SYNTAX)?)?);
-                frequency =
-                    Some(count.map_err(|_| Failure::new("ERR Invalid FREQ value, must be >= 0 and <= 255"))?);
+            () if !has_idle && let Some(count) = options.value("freq") => {
+                parsed.frequency = Some(unsigned(count, "ERR Invalid FREQ value, must be >= 0 and <= 255")?);
             }
             () => return Err(Failure::SYNTAX),
         }
     }
-    Ok(RestoreOptions { replaces, is_absolute, idle, frequency })
+    Ok(parsed)
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! `EXPIRE` and other commands for expiries.
 
-#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
-
-use crate::keyspace::NEVER;
+use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, integer, is,
+    Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, integer, is, reply,
 };
 use crate::store::{Store, Ttl, real_expiry};
 
@@ -80,21 +78,16 @@ fn set_expiry(
     let time = integer(args[1])?;
     let expiry = unit.expiry(time, store.now(), command)?;
     let key = args[0];
-    let Some(current) = store.get(key).map(crate::keyspace::content::Content::expiry) else {
-        out.integer(0);
-        return Ok(());
-    };
+    let Some(current) = store.get(key).map(Content::expiry) else { return reply(out, 0_i64) };
     let allowed = conditions.allow(real_expiry(current), expiry);
     if allowed {
         store.expire_at(key, expiry);
     }
-    out.integer(i64::from(allowed));
-    Ok(())
+    reply(out, allowed)
 }
 
 pub(crate) fn persist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.integer(i64::from(store.persist(args[0])));
-    Ok(())
+    reply(out, store.persist(args[0]))
 }
 
 pub(crate) fn ttl(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -116,7 +109,7 @@ pub(crate) fn pexpiretime(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
 fn reply_with_ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
-    let answer = match store.ttl(args[0]) {
+    let answer: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,
         Ttl::Never => -1,
         Ttl::Until(expiry) => {
@@ -126,6 +119,5 @@ fn reply_with_ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn 
             millis.saturating_add(half) / unit.millis
         }
     };
-    out.integer(answer);
-    Ok(())
+    reply(out, answer)
 }

@@ -2,7 +2,7 @@
 
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, REMOVALS};
-use crate::protocol::{Arguments, Failure, Output, Result, is};
+use crate::protocol::{Arguments, Failure, OK, Output, Result, is, reply};
 use crate::store::Store;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
@@ -25,8 +25,7 @@ pub(crate) fn home(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
         _ => return Err(Failure::MISUSE),
     };
     change_home(store, prefix, site, forced)?;
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// Moves or removes a home as `QUIPU.HOME prefix site` does. Fails with the error reply.

@@ -1,12 +1,13 @@
 //! Commands for keys of any type.
 
-#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
-
 use super::databases::{SAME, name_in};
 use crate::collections::block::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Arguments, Failure, Output, Result, Scan, Scanned, fits, integer, integer_of, is};
+use crate::protocol::{
+    Arguments, Failure, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits,
+    integer, is, reply, write_map,
+};
 use crate::store::{Store, real_expiry};
 use crate::types::hll::commands::add_registers;
 use crate::types::list::writes::push_elements;
@@ -19,26 +20,22 @@ use crate::types::zset::writes::write_scores;
 use crate::types::{AnyPart, ENTRY, Kind, Typed};
 
 pub(crate) fn del(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let mut removed = 0;
+    let mut removed = 0_i64;
     for key in args {
         if store.get(key).is_some() {
             store.clear(key);
             removed += 1;
         }
     }
-    out.integer(removed);
-    Ok(())
+    reply(out, removed)
 }
 
 pub(crate) fn exists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let there = args.iter().filter(|key| store.get(key).is_some()).count();
-    out.integer(i64::try_from(there).unwrap_or(i64::MAX));
-    Ok(())
+    reply(out, args.iter().filter(|key| store.get(key).is_some()).count())
 }
 
 pub(crate) fn type_of(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.status(store.get(args[0]).and_then(Content::kind).map_or("none", Kind::name));
-    Ok(())
+    reply(out, Status(store.get(args[0]).and_then(Content::kind).map_or("none", Kind::name)))
 }
 
 pub(crate) fn randomkey(
@@ -56,10 +53,7 @@ pub(crate) fn randomkey(
     let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
     // Nearly all keys are hidden or removed.
     let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
-    match cell.and_then(|cell| database.key_of(table.at(cell)?.0)) {
-        Some(key) => out.bulk(key),
-        None => out.null(),
-    }
+    cell.and_then(|cell| database.key_of(table.at(cell)?.0)).write_to(out);
     store.rng = rng;
     Ok(())
 }
@@ -71,17 +65,8 @@ pub(crate) fn keys(
     out: &mut dyn Output,
 ) -> Result {
     let matching = |name| database.key_of(name).filter(|key| fits(args[0], key) && store.get(name).is_some());
-    let found: Vec<_> = store
-        .keys
-        .cells_at(database.place())
-        .from(0)
-        .filter_map(|cell| matching(store.keys.table().at(cell)?.0))
-        .collect();
-    out.array(found.len());
-    for key in &found {
-        out.bulk(key);
-    }
-    Ok(())
+    let cells = store.keys.cells_at(database.place()).from(0);
+    reply(out, cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect::<Vec<_>>())
 }
 
 pub(crate) fn scan(
@@ -101,53 +86,33 @@ pub(crate) fn scan(
             store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
         });
     }
-    out.array(2);
-    out.bulk(next.to_string().as_bytes());
     let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
     let keys: Vec<_> = keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect();
-    out.array(keys.len());
-    for key in &keys {
-        out.bulk(key);
-    }
-    Ok(())
+    reply(out, (next.to_string(), keys))
 }
 
-/// Replies with a property of a key, or with null if the key does not exist.
-fn inspect(
-    store: &Store,
-    key: &[u8],
-    out: &mut dyn Output,
-    property: impl FnOnce() -> Result<i64>,
-) -> Result {
-    match store.get(key) {
-        Some(_) => out.integer(property()?),
-        None => out.null(),
-    }
-    Ok(())
-}
-
-#[expect(clippy::unnecessary_wraps, reason = "the signature is that of all commands")]
+/// `OBJECT ENCODING key`.
 pub(crate) fn object_encoding(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    match store.get(args[0]) {
-        Some(content) => out.bulk(content.encoding(&store.incarnations).as_bytes()),
-        None => out.null(),
-    }
-    Ok(())
+    reply(out, store.get(args[0]).map(|content| content.encoding(&store.incarnations)))
 }
 
 pub(crate) fn object_refcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    inspect(store, args[0], out, || Ok(1))
+    reply(out, store.get(args[0]).map(|_| 1_i64))
 }
 
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
 pub(crate) fn object_idletime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let seconds = || i64::try_from(store.keys.idle(args[0]) / 1000).unwrap_or(i64::MAX);
-    inspect(store, args[0], out, || (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES))
+    let value =
+        store.get(args[0]).map(|_| (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES));
+    reply(out, value.transpose()?)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let frequency = || store.keys.frequency(args[0]).into();
-    inspect(store, args[0], out, || store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS))
+    let frequency = || i64::from(store.keys.frequency(args[0]));
+    let value =
+        store.get(args[0]).map(|_| store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS));
+    reply(out, value.transpose()?)
 }
 
 /// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
@@ -162,16 +127,12 @@ pub(crate) fn memory_usage(store: &mut Store, args: Arguments<'_>, out: &mut dyn
         },
         _ => return Err(Failure::SYNTAX),
     };
-    let Some(content) = store.get(key) else {
-        out.null();
-        return Ok(());
-    };
+    let Some(content) = store.get(key) else { return reply(out, Null) };
     let size = match content.shown_part() {
         Some(part) => part.memory(&store.incarnations, samples),
         None => content.text(&store.incarnations).map_or(0, |text| text.len()),
     };
-    integer_of(ENTRY + key.len() + size, out);
-    Ok(())
+    reply(out, ENTRY + key.len() + size)
 }
 
 /// The content that readers see under a key, for `COPY` and `RENAME`.
@@ -261,8 +222,7 @@ pub(crate) fn rename(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     if args[0] != args[1] {
         rename_key(store, args[0], args[1])?;
     }
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 pub(crate) fn renamenx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -271,38 +231,31 @@ pub(crate) fn renamenx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     if free {
         rename_key(store, args[0], args[1])?;
     }
-    out.integer(i64::from(free));
-    Ok(())
+    reply(out, free)
 }
 
 pub(crate) fn copy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let mut replaces = false;
     let mut to = args[1].to_vec();
-    let mut rest = args[2..].iter();
-    while let Some(option) = rest.next() {
-        match () {
-            () if is(option, "replace") => replaces = true,
-            () if is(option, "db") => {
-                to = name_in(store, rest.next().ok_or(Failure::SYNTAX)?, args[1])?;
-            }
-            () => return Err(Failure::SYNTAX),
+    let mut options = OptionParser(&args[2..]);
+    while options.has_more() {
+        if options.flag("replace") {
+            replaces = true;
+        } else {
+            to = name_in(store, options.value("db").ok_or(Failure::SYNTAX)?, args[1])?;
         }
     }
     if args[0] == to {
         return Err(SAME);
     }
     let allowed = replaces || store.get(&to).is_none();
-    out.integer(i64::from(allowed && copy_key(store, args[0], &to)));
-    Ok(())
+    reply(out, allowed && copy_key(store, args[0], &to))
 }
 
 /// `QUIPU.EXPLAIN key`: lists the types of a key and the concurrent values of its string. Readers see the first of
 /// each.
 pub(crate) fn explain(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(content) = store.get(args[0]) else {
-        out.null();
-        return Ok(());
-    };
+    let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let (kinds, values) = match content {
         Content::Object(object) => {
             (object.kinds().collect::<Vec<_>>(), object.candidates(&store.incarnations))
@@ -312,16 +265,7 @@ pub(crate) fn explain(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
             content.shown(&store.incarnations).to_bytes().into_iter().collect(),
         ),
     };
-    out.map(2);
-    out.bulk(b"types");
-    out.array(kinds.len());
-    for kind in &kinds {
-        out.bulk(kind.name().as_bytes());
-    }
-    out.bulk(b"values");
-    out.array(values.len());
-    for value in &values {
-        out.bulk(value);
-    }
+    let types: Vec<_> = kinds.into_iter().map(Kind::name).collect();
+    write_map(out, &[("types", &types), ("values", &values)]);
     Ok(())
 }

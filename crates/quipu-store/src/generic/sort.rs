@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::database::{Database, RESERVED};
 use crate::keyspace::Content;
-use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, float, integer, integer_of, is};
+use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, float, integer, is, reply};
 use crate::store::Store;
 use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
@@ -33,7 +33,7 @@ struct Sort<'a> {
 }
 
 impl<'a> Sort<'a> {
-    fn parse(database: Database, mut args: &[&'a [u8]], can_store: bool) -> Result<Self> {
+    fn parse(database: Database, args: Arguments<'a>, can_store: bool) -> Result<Self> {
         let mut sort = Self {
             database,
             by: None,
@@ -43,26 +43,19 @@ impl<'a> Sort<'a> {
             is_alphabetic: false,
             target: None,
         };
-        while let Some((option, rest)) = args.split_first() {
-            args = rest;
-            match rest {
-                _ if is(option, "asc") => sort.is_descending = false,
-                _ if is(option, "desc") => sort.is_descending = true,
-                _ if is(option, "alpha") => sort.is_alphabetic = true,
-                [offset, count, ..] if is(option, "limit") => {
-                    sort.limit = (integer(offset)?, integer(count)?);
-                    args = &rest[2..];
+        let mut options = OptionParser(args);
+        while options.has_more() {
+            match () {
+                () if options.flag("asc") => sort.is_descending = false,
+                () if options.flag("desc") => sort.is_descending = true,
+                () if options.flag("alpha") => sort.is_alphabetic = true,
+                () if let Some([offset, count]) = options.values("limit", 2) => {
+                    sort.limit = (integer(offset)?, integer(count)?)
                 }
-                [arg, after @ ..] => {
-                    match () {
-                        () if is(option, "by") => sort.by = Some(arg),
-                        () if is(option, "get") => sort.gets.push(arg),
-                        () if is(option, "store") && can_store => sort.target = Some(arg),
-                        () => return Err(Failure::SYNTAX),
-                    }
-                    args = after;
-                }
-                [] => return Err(Failure::SYNTAX),
+                () if let Some(pattern) = options.value("by") => sort.by = Some(pattern),
+                () if let Some(pattern) = options.value("get") => sort.gets.push(pattern),
+                () if can_store && let Some(key) = options.value("store") => sort.target = Some(key),
+                () => return Err(Failure::SYNTAX),
             }
         }
         Ok(sort)
@@ -86,14 +79,8 @@ impl<'a> Sort<'a> {
             return Ok(elements);
         }
         let elements = elements(content, |len| 0..len)?;
-        let elements = sorted(
-            store,
-            self.database,
-            elements,
-            by,
-            self.is_alphabetic || keeps_order,
-            self.is_descending,
-        )?;
+        let is_alphabetic = self.is_alphabetic || keeps_order;
+        let elements = sorted(store, self.database, elements, by, is_alphabetic, self.is_descending)?;
         Ok(elements.into_iter().skip(from).take(count).collect())
     }
 
@@ -118,7 +105,7 @@ impl<'a> Sort<'a> {
             if out.is_full() {
                 break;
             }
-            bulk_or_null(part.as_deref(), out);
+            part.write_to(out);
         }
         Ok(())
     }
@@ -161,7 +148,7 @@ fn sorted<'a>(
         let value =
             by.map_or(Some(Cow::Borrowed(element)), |pattern| find(store, database, pattern, element));
         let weight = if is_alphabetic {
-            copied += if let Some(Cow::Owned(snapshot)) = &value { snapshot.len() } else { 0 };
+            copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
             if copied > MAX_COPIED {
                 return Err(TOO_LARGE);
             }
@@ -245,8 +232,7 @@ pub(crate) fn sort(
     if !values.is_empty() {
         push_new(store, target, false, &values.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
     }
-    integer_of(values.len(), out);
-    Ok(())
+    reply(out, values.len())
 }
 
 pub(crate) fn sort_ro(

@@ -1,15 +1,48 @@
 //! The arguments of commands: keywords, numbers and times.
 
+use std::ops::Range;
+
 use super::failure::{Failure, Result};
-use super::output::Output;
 use crate::number::Number;
 
 /// Arguments without the command's name.
 pub(crate) type Arguments<'a> = &'a [&'a [u8]];
 
-/// Returns true if the argument is this argument. Case is ignored.
-pub(crate) const fn is(argument: &[u8], arg: &str) -> bool {
-    argument.eq_ignore_ascii_case(arg.as_bytes())
+/// Returns true if an argument is this keyword. Case is ignored.
+pub(crate) const fn is(arg: &[u8], keyword: &str) -> bool {
+    arg.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+/// Returns the meaning of an argument, if it is one of the keywords.
+pub(crate) fn choice<T: Copy>(arg: &[u8], keywords: &[(&str, T)]) -> Option<T> {
+    keywords.iter().find(|(keyword, _)| is(arg, keyword)).map(|(_, meaning)| *meaning)
+}
+
+/// The options of a command that are not parsed yet. A method that finds its option consumes it.
+pub(crate) struct OptionParser<'a>(pub(crate) Arguments<'a>);
+
+impl<'a> OptionParser<'a> {
+    pub(crate) const fn has_more(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Returns true if this option is next.
+    pub(crate) fn flag(&mut self, name: &str) -> bool {
+        self.values(name, 0).is_some()
+    }
+
+    /// Returns the value of an option, if the option is next and has one.
+    pub(crate) fn value(&mut self, name: &str) -> Option<&'a [u8]> {
+        self.values(name, 1).map(|values| values[0])
+    }
+
+    /// Returns the `count` values of an option, if the option is next and has that many.
+    pub(crate) fn values(&mut self, name: &str, count: usize) -> Option<Arguments<'a>> {
+        let (_, rest) = self.0.split_first().filter(|(option, _)| is(option, name))?;
+        let values;
+        (values, self.0) = rest.split_at_checked(count)?;
+        Some(values)
+    }
 }
 
 /// Parses an integer.
@@ -17,10 +50,32 @@ pub(crate) fn integer(text: &[u8]) -> Result<i64> {
     crate::number::parse_integer(text).ok_or(Failure::NOT_INTEGER)
 }
 
-/// Parses the number of elements to take.
-pub(crate) fn positive(text: &[u8]) -> Result<i64> {
-    let count = integer(text).ok().filter(|count| *count >= 0);
-    count.ok_or(Failure::new("ERR value is out of range, must be positive"))
+/// Parses an integer. Fails with `error` if it does not fit the unsigned type.
+pub(crate) fn unsigned<T: TryFrom<i64>>(text: &[u8], error: &'static str) -> Result<T> {
+    T::try_from(integer(text)?).map_err(|_| Failure::new(error))
+}
+
+/// Parses an integer. A negative one becomes 0.
+pub(crate) fn saturating(text: &[u8]) -> Result<usize> {
+    Ok(usize::try_from(integer(text)?).unwrap_or(0))
+}
+
+/// Parses a count. Fails with `error` if it is below `min`, or no integer.
+pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<usize> {
+    unsigned(text, error).ok().filter(|count| *count >= min).ok_or(Failure::new(error))
+}
+
+/// Converts a limit in which 0 stands for none.
+pub(crate) const fn unlimited(limit: usize) -> usize {
+    if limit == 0 { usize::MAX } else { limit }
+}
+
+/// Returns the indexes below `len` from `first` to `last`, both included. Negative numbers count from the end.
+pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
+    let index = |at: i64| if at < 0 { at.saturating_add_unsigned(len as u64) } else { at };
+    let bound = |at: i64| usize::try_from(at).unwrap_or(0).min(len);
+    let range = bound(index(first))..bound(index(last).saturating_add(1));
+    if range.is_empty() { 0..0 } else { range }
 }
 
 /// Parses a number as Redis does. Numbers that are too large or too small for a double are errors.
@@ -82,19 +137,35 @@ impl Unit {
     }
 }
 
-/// Goes through `key ... timeout` until `reply` has found elements under a key. Replies with a null if none has any.
-pub(crate) fn first_with_elements(
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-    mut reply: impl FnMut(&[u8], &mut dyn Output) -> Result<bool>,
-) -> Result {
-    let Some((timeout, keys)) = args.split_last() else { return Err(Failure::SYNTAX) };
-    seconds(timeout)?;
-    for key in keys {
-        if reply(key, out)? {
-            return Ok(());
-        }
+/// Parses `[count]`, the number of elements to take.
+pub(crate) fn optional_count(args: Arguments<'_>) -> Result<Option<usize>> {
+    match args {
+        [] => Ok(None),
+        [count] => at_least(0, count, "ERR value is out of range, must be positive").map(Some),
+        _ => Err(Failure::SYNTAX),
     }
-    out.null_array();
-    Ok(())
+}
+
+/// Parses `key ... timeout`, and returns the keys.
+pub(crate) fn keys_before_timeout(args: Arguments<'_>) -> Result<Arguments<'_>> {
+    let (timeout, keys) = args.split_last().ok_or(Failure::SYNTAX)?;
+    seconds(timeout).map(|_| keys)
+}
+
+/// Parses `numkeys key ... end` of `LMPOP` and `ZMPOP`. Returns the keys, the end, and the options after it.
+pub(crate) fn keys_and_end(args: Arguments<'_>) -> Result<(Arguments<'_>, &[u8], Arguments<'_>)> {
+    let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
+    let Some((keys, [end, options @ ..])) = args[1..].split_at_checked(count) else {
+        return Err(Failure::SYNTAX);
+    };
+    Ok((keys, end, options))
+}
+
+/// Parses `[COUNT count]` of `LMPOP` and `ZMPOP`.
+pub(crate) fn pop_count(options: Arguments<'_>) -> Result<usize> {
+    match options {
+        [] => Ok(1),
+        [option, count] if is(option, "count") => at_least(1, count, "ERR count should be greater than 0"),
+        _ => Err(Failure::SYNTAX),
+    }
 }

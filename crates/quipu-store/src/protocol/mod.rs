@@ -1,7 +1,7 @@
 //! What all commands share: their arguments, replies and errors. The bytes of RESP are the host's job.
 //!
-//! - `args.rs`: keywords, numbers and times. `glob.rs`: patterns.
-//! - `output.rs`: replies. `failure.rs`: errors.
+//! - `args.rs`: options, numbers and times. `glob.rs`: patterns.
+//! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `failure.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
 //!
 //! Imports: `collections`, `number`.
@@ -11,15 +11,18 @@ mod failure;
 mod glob;
 mod output;
 mod random;
+mod reply;
 mod scan;
 
 pub(crate) use args::{
-    Arguments, MILLIS, MILLIS_AT, SECONDS, SECONDS_AT, Unit, first_with_elements, float, integer, is,
-    milliseconds, positive, seconds,
+    Arguments, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float,
+    index_range, integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count,
+    saturating, seconds, unlimited, unsigned,
 };
 pub(crate) use failure::{Failure, Result};
 pub use glob::fits;
+pub(crate) use output::text_of;
 pub use output::{Output, Recording, Replies, Reply, play};
-pub(crate) use output::{bulk_or_null, integer_of, text_of};
 pub(crate) use random::{Random, distinct_indexes};
+pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_fields, write_map};
 pub(crate) use scan::{Scan, Scanned};

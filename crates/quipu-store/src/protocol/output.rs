@@ -246,19 +246,6 @@ impl Recording {
     }
 }
 
-/// Writes a byte string, or a null.
-pub(crate) fn bulk_or_null(value: Option<&[u8]>, out: &mut dyn Output) {
-    match value {
-        Some(value) => out.bulk(value),
-        None => out.null(),
-    }
-}
-
-/// Writes a length or an index as an integer.
-pub(crate) fn integer_of(count: usize, out: &mut dyn Output) {
-    out.integer(i64::try_from(count).unwrap_or(i64::MAX));
-}
-
 /// Records and plays each method of [`Output`] as one [`ReplyPart`].
 macro_rules! recorded {
     ($($method:ident($($arg:ident: $type:ty),*) => $part:ident $(($($field:ident),*))?,)*) => {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::args::{Arguments, integer, is};
 use super::failure::{Failure, Result};
-use super::output::{Output, bulk_or_null};
+use super::output::Output;
+use super::reply::ToReply;
 
 /// Maximum random entries with repetitions that a client may request.
 const REPETITIONS: i64 = 10_000_000;
@@ -43,12 +44,12 @@ pub(crate) struct Random {
 }
 
 impl Random {
-    /// Parses the options. `arg` is the one that requests values.
-    pub(crate) fn parse(options: Arguments<'_>, arg: &str) -> Result<Self> {
+    /// Parses the options. `keyword` is the one that requests values.
+    pub(crate) fn parse(options: Arguments<'_>, keyword: &str) -> Result<Self> {
         let count = options.first().map(|count| random_count(count)).transpose()?;
         let with_values = match options {
             [] | [_] => false,
-            [_, option] if is(option, arg) => true,
+            [_, option] if is(option, keyword) => true,
             _ => return Err(Failure::SYNTAX),
         };
         if with_values && count.is_some_and(|count| count > i64::MAX / 2) {
@@ -68,7 +69,7 @@ impl Random {
     ) {
         let Some(count) = self.count else {
             let chosen = if len == 0 { None } else { entry(rng.usize(..len)) };
-            return bulk_or_null(chosen.map(|(name, _)| name), out);
+            return chosen.map(|(name, _)| name).write_to(out);
         };
         let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
         // Repetitions are not bounded by the key, so they are drawn while the reply is written.

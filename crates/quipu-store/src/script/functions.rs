@@ -9,7 +9,7 @@ use quipu_rdb::{libraries, seal_libraries};
 use super::engine::Engine;
 use super::{DirectCaller, SLICE, Script, library};
 use crate::database::Database;
-use crate::protocol::{Failure, Output, fits, is};
+use crate::protocol::{Failure, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
 use crate::revisions::set_shared;
 use crate::store::Store;
 use crate::store::scripts::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
@@ -28,7 +28,7 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 /// Reads the line `#!lua name=...`, and returns the name of the library.
-fn name_of(text: &[u8]) -> Result<String, Failure> {
+fn name_of(text: &[u8]) -> Result<String> {
     let line = text.strip_prefix(b"#!").ok_or(Failure::new("ERR Missing library metadata"))?;
     let end = line.iter().position(|byte| *byte == b'\n');
     let line = String::from_utf8_lossy(&line[..end.ok_or(Failure::new("ERR Invalid library metadata"))?]);
@@ -57,10 +57,7 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
     let result = match args {
         [name, options @ .., text] if is(name, "load") => load_library(store, options, text, out),
         [name, library] if is(name, "delete") => delete_library(store, library, out),
-        [name] if is(name, "dump") => {
-            out.bulk(&seal_libraries(store.libraries().codes()));
-            Ok(())
-        }
+        [name] if is(name, "dump") => reply(out, seal_libraries(store.libraries().codes())),
         [name, dump] if is(name, "restore") => restore_libraries(store, dump, b"append", out),
         [name, dump, policy] if is(name, "restore") => restore_libraries(store, dump, policy, out),
         [name] | [name, _] if is(name, "flush") => flush_libraries(store, args.get(1).copied(), out),
@@ -77,12 +74,7 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
     }
 }
 
-fn load_library(
-    store: &mut Store,
-    options: &[&[u8]],
-    text: &[u8],
-    out: &mut dyn Output,
-) -> Result<(), Failure> {
+fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn Output) -> Result {
     if let Some(option) = options.iter().find(|option| !is(option, "replace")) {
         let option = String::from_utf8_lossy(option);
         return Err(Failure::from(format!("ERR Unknown option given: {option}")));
@@ -95,16 +87,10 @@ fn load_library(
     let new = [(name, Library { functions: functions_in(store, text)?, code: text.to_vec() })];
     check_functions(store, &new)?;
     keep(store, &new)?;
-    out.bulk(new[0].0.as_bytes());
-    Ok(())
+    reply(out, &new[0].0)
 }
 
-fn restore_libraries(
-    store: &mut Store,
-    dump: &[u8],
-    policy: &[u8],
-    out: &mut dyn Output,
-) -> Result<(), Failure> {
+fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dyn Output) -> Result {
     let (flushes, replaces) = (is(policy, "flush"), is(policy, "replace"));
     if !(flushes || replaces || is(policy, "append")) {
         return Err(Failure::new(
@@ -127,12 +113,11 @@ fn restore_libraries(
         check_functions(store, &new)?;
     }
     keep(store, &new)?;
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// Fails if a library that stays has a function with the same name as one of the new ones.
-fn check_functions(store: &Store, new: &[(String, Library)]) -> Result<(), Failure> {
+fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     let stays = |name: &String| new.iter().all(|(new, _)| new != name);
     let others = store.libraries().all().iter().filter(|(name, _)| stays(name));
     let others = others.flat_map(|(_, library)| &library.functions);
@@ -144,7 +129,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result<(), Failu
     }
 }
 
-fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result<(), Failure> {
+fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| Failure::SYNTAX)?;
         set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), Some(&value));
@@ -153,7 +138,7 @@ fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result<(), Failur
 }
 
 /// Runs a library, and returns the functions that it has registered.
-fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>, Failure> {
+fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> {
     let mut engine = Engine::take(&mut store.rng);
     engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
     let mut script = Script::new(engine, String::new(), ScriptFlags::default(), true)?;
@@ -171,23 +156,21 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>, 
     functions.filter(|found| !found.is_empty()).ok_or(Failure::new("ERR No functions registered"))
 }
 
-fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result<(), Failure> {
+fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result {
     let is_known = std::str::from_utf8(name).is_ok_and(|name| store.libraries().all().contains_key(name));
     if !is_known {
         return Err(Failure::new("ERR Library not found"));
     }
     set_shared(store, &[LIBRARY_FIELD, name].concat(), None);
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
-fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output) -> Result<(), Failure> {
+fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output) -> Result {
     if !mode.is_none_or(|mode| is(mode, "sync") || is(mode, "async")) {
         return Err(Failure::new("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"));
     }
     forget_libraries(store);
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 fn forget_libraries(store: &mut Store) {
@@ -196,20 +179,20 @@ fn forget_libraries(store: &mut Store) {
     }
 }
 
-fn list_libraries(store: &Store, mut options: &[&[u8]], out: &mut dyn Output) -> Result<(), Failure> {
-    let (mut pattern, mut has_code) = (None, false);
-    while let [option, rest @ ..] = options {
-        options = rest;
-        if is(option, "withcode") && !has_code {
+fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result {
+    let mut pattern = None;
+    let mut has_code = false;
+    let mut options = OptionParser(args);
+    while let Some(option) = options.0.first() {
+        if !has_code && options.flag("withcode") {
             has_code = true;
-        } else if is(option, "libraryname") && pattern.is_none() {
-            let (name, rest) =
-                options.split_first().ok_or(Failure::new("ERR library name argument was not given"))?;
+        } else if pattern.is_none() && is(option, "libraryname") {
+            let name = options
+                .value("libraryname")
+                .ok_or(Failure::new("ERR library name argument was not given"))?;
             pattern = Some(name.to_ascii_lowercase());
-            options = rest;
         } else {
-            let option = String::from_utf8_lossy(option);
-            return Err(Failure::from(format!("ERR Unknown argument {option}")));
+            return Err(format!("ERR Unknown argument {}", String::from_utf8_lossy(option)).into());
         }
     }
     let is_wanted = |name: &str| {
@@ -230,7 +213,7 @@ impl Script {
         name: &[u8],
         args: (&[&[u8]], &[&[u8]]),
         is_read_only: bool,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or(Failure::new("ERR Function not found"))?;
         let mut engine = Engine::take(&mut store.rng);
@@ -243,28 +226,18 @@ impl Script {
 
 fn write_library(library: &Library, name: &str, has_code: bool, out: &mut dyn Output) {
     out.map(3 + usize::from(has_code));
-    for (field, value) in [("library_name", name), ("engine", "LUA")] {
-        out.bulk(field.as_bytes());
-        out.bulk(value.as_bytes());
-    }
+    write_fields(out, &[("library_name", &name), ("engine", &"LUA")]);
     out.bulk(b"functions");
     out.array(library.functions.len());
     for function in &library.functions {
         out.map(3);
-        out.bulk(b"name");
-        out.bulk(function.name.as_bytes());
-        out.bulk(b"description");
-        match &function.description {
-            Some(text) => out.bulk(text.as_bytes()),
-            None => out.null(),
-        }
+        write_fields(out, &[("name", &function.name), ("description", &function.description)]);
         out.bulk(b"flags");
         let flags = (0..).zip(FLAGS).filter(|(bit, _)| function.flags >> bit & 1 > 0);
         out.set(flags.clone().count());
         flags.for_each(|(_, flag)| out.status(flag));
     }
     if has_code {
-        out.bulk(b"library_code");
-        out.bulk(&library.code);
+        write_fields(out, &[("library_code", &library.code)]);
     }
 }

@@ -5,10 +5,10 @@ pub(crate) mod sources;
 pub(crate) mod windows;
 
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
-use crate::types::Kind;
 use crate::types::string::Shown;
+use crate::types::{Kind, Target};
 
 pub(crate) fn incr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     increment(store, args[0], 1, out)
@@ -29,15 +29,13 @@ pub(crate) fn decrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 
 fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Result {
     if let Some(sum) = store.quick_increment(key, by) {
-        out.integer(sum);
-        return Ok(());
+        return reply(out, sum);
     }
     store.refresh(key);
     let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
     let sum = whole_sum(shown.as_ref(), by, Failure::NOT_INTEGER)?;
     store.increment(key, &by.into());
-    out.integer(sum);
-    Ok(())
+    reply(out, sum)
 }
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
@@ -62,8 +60,7 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     let shown = store.get(key).map(|content| content.shown(&store.incarnations));
     let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;
     store.increment(key, &by);
-    out.bulk(sum.to_string().as_bytes());
-    Ok(())
+    reply(out, sum.to_string())
 }
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
@@ -78,4 +75,11 @@ pub(crate) fn sum(store: &Store, shown: Option<&Shown<'_>>, by: &Number, failure
     let before = shown.map_or(Some(Number::ZERO), Shown::to_number).ok_or(failure)?;
     let sum = before.checked_plus(by).ok_or(Failure::INFINITE)?;
     if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(Failure::TOO_WIDE) }
+}
+
+/// Prepares an increment of a counter or a field, and returns the sum of this incarnation's increments with it.
+pub(crate) fn total_after(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
+    store.fold(at);
+    let own = store.keys.content(at.key).and_then(|content| content.own_increments(&at, store.me()));
+    own.map_or(Number::ZERO, |increments| increments.total).plus(by).fitted(store.format())
 }

@@ -5,23 +5,20 @@ use std::borrow::Cow;
 use super::Fields;
 use crate::number::Number;
 use crate::protocol::{
-    Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, integer, integer_of,
+    Arguments, Failure, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply,
 };
 use crate::store::Store;
-use crate::types::counter::commands::{decimal, sum, whole_sum};
+use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Shown;
 use crate::types::{Change, Target};
 
 pub(crate) fn hset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let new = write_all(store, args, "hset")?;
-    integer_of(new, out);
-    Ok(())
+    reply(out, write_all(store, args, "hset")?)
 }
 
 pub(crate) fn hmset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     write_all(store, args, "hmset")?;
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// Writes pairs of fields and values, and returns how many fields are new.
@@ -44,13 +41,12 @@ pub(crate) fn hsetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         store.refresh(args[0]);
         store.write_field(args[0], args[1], args[2]);
     }
-    out.integer(i64::from(free));
-    Ok(())
+    reply(out, free)
 }
 
 pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     store.part::<Fields>(args[0])?;
-    let mut removed = 0;
+    let mut removed = 0_usize;
     for field in &args[1..] {
         // Removing the last field can reveal another type under the key, and then reading a field fails.
         if store.field(args[0], field).unwrap_or_default().is_some() {
@@ -58,14 +54,11 @@ pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
             removed += 1;
         }
     }
-    integer_of(removed, out);
-    Ok(())
+    reply(out, removed)
 }
 
 pub(crate) fn hget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let shown = store.field(args[0], args[1])?;
-    bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
-    Ok(())
+    reply(out, store.field(args[0], args[1])?.and_then(|shown| shown.to_bytes()))
 }
 
 pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -75,37 +68,34 @@ pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         if out.is_full() {
             break;
         }
-        let shown = store.field(args[0], field)?;
-        bulk_or_null(shown.as_ref().and_then(Shown::to_bytes).as_deref(), out);
+        store.field(args[0], field)?.and_then(|shown| shown.to_bytes()).write_to(out);
     }
     Ok(())
 }
 
 pub(crate) fn hexists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    out.integer(i64::from(store.field(args[0], args[1])?.is_some()));
-    Ok(())
+    reply(out, store.field(args[0], args[1])?.is_some())
 }
 
 pub(crate) fn hstrlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let shown = store.field(args[0], args[1])?;
-    integer_of(shown.as_ref().and_then(Shown::to_bytes).map_or(0, |value| value.len()), out);
-    Ok(())
+    reply(out, shown.as_ref().and_then(Shown::to_bytes).map_or(0, |value| value.len()))
 }
 
 pub(crate) fn hlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Fields>(args[0])?.map_or(0, Fields::len), out);
-    Ok(())
+    reply(out, store.part::<Fields>(args[0])?.map_or(0, Fields::len))
 }
 
 /// A field with its value.
 type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
 
-fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<Vec<Pair<'a>>> {
-    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)).collect())
+/// Returns the fields of a hash with their values. A missing key has none.
+pub(crate) fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<impl Iterator<Item = Pair<'a>> + use<'a>> {
+    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)))
 }
 
 pub(crate) fn hgetall(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let pairs = pairs(store, args[0])?;
+    let pairs: Vec<_> = pairs(store, args[0])?.collect();
     out.map(pairs.len());
     for (field, value) in pairs {
         out.bulk(field);
@@ -115,22 +105,13 @@ pub(crate) fn hgetall(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn hkeys(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let fields = store.part::<Fields>(args[0])?;
-    out.array(fields.map_or(0, Fields::len));
-    fields
-        .into_iter()
-        .flat_map(|fields| fields.pairs(&store.incarnations))
-        .for_each(|(field, _)| out.bulk(field));
+    out.array(store.part::<Fields>(args[0])?.map_or(0, Fields::len));
+    pairs(store, args[0])?.for_each(|(field, _)| out.bulk(field));
     Ok(())
 }
 
 pub(crate) fn hvals(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let pairs = pairs(store, args[0])?;
-    out.array(pairs.len());
-    for (_, value) in &pairs {
-        out.bulk(value);
-    }
-    Ok(())
+    reply(out, pairs(store, args[0])?.map(|(_, value)| value).collect::<Vec<_>>())
 }
 
 pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -140,8 +121,7 @@ pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
     store.refresh(key);
     increment_field(store, key, field, Number::from(by));
-    out.integer(sum);
-    Ok(())
+    reply(out, sum)
 }
 
 pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -151,8 +131,7 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn
     let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
     store.refresh(key);
     increment_field(store, key, field, by);
-    out.bulk(sum.to_string().as_bytes());
-    Ok(())
+    reply(out, sum.to_string())
 }
 
 pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -167,16 +146,8 @@ pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             (next, found.map(|(field, shown)| (field, shown.to_bytes().unwrap_or_default())).collect())
         }
     };
-    out.array(2);
-    out.bulk(next.to_string().as_bytes());
-    out.array(if scan.names_only { found.len() } else { 2 * found.len() });
-    for (field, value) in found {
-        out.bulk(field);
-        if !scan.names_only {
-            out.bulk(&value);
-        }
-    }
-    Ok(())
+    let found = found.iter().flat_map(|(field, value)| [*field, value]);
+    reply(out, (next.to_string(), found.step_by(if scan.names_only { 2 } else { 1 }).collect::<Vec<_>>()))
 }
 
 pub(crate) fn hrandfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -191,10 +162,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
 
 /// Adds to a field of a hash.
 pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: Number) {
-    store.fold(Target::field(key, field));
     let at = Target::field(key, field);
-    let increments = store.keys.content(key).and_then(|content| content.own_increments(&at, store.me()));
-    let total =
-        increments.map_or(Number::ZERO, |increments| increments.total).plus(&by).fitted(store.format());
+    let total = total_after(store, at, &by);
     store.change(&Change::Increment { at, total, by });
 }

@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 use super::{Shares, Sketch, sketch_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Arguments, Failure, Output, Result, integer_of};
+use crate::protocol::{Arguments, Failure, OK, Output, Result, reply};
 use crate::store::Store;
 use crate::types::Kind;
 use crate::types::change::Change;
@@ -18,7 +18,7 @@ const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogL
 fn sketch(store: &Store, key: &[u8]) -> Result<Option<Sketch>> {
     match sketch_in_string(store, key)? {
         None => Ok(store.part(key)?.map(Shares::union)),
-        copied => Ok(copied),
+        found => Ok(found),
     }
 }
 
@@ -67,8 +67,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         store.refresh(args[0]);
         add_registers(store, args[0], &registers);
     }
-    out.integer(i64::from(changes));
-    Ok(())
+    reply(out, changes)
 }
 
 fn union(store: &Store, keys: &[&[u8]]) -> Result<Sketch> {
@@ -84,8 +83,7 @@ fn union(store: &Store, keys: &[&[u8]]) -> Result<Sketch> {
 }
 
 pub(crate) fn pfcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(usize::try_from(union(store, args)?.value()).unwrap_or(usize::MAX), out);
-    Ok(())
+    reply(out, usize::try_from(union(store, args)?.value()).unwrap_or(usize::MAX))
 }
 
 pub(crate) fn pfmerge(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -93,8 +91,7 @@ pub(crate) fn pfmerge(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     open_sketch(store, args[0])?;
     store.refresh(args[0]);
     add_registers(store, args[0], &union);
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// Adds registers to the sketch under a key.

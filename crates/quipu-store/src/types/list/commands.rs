@@ -8,12 +8,18 @@ use super::writes::{cut_elements, insert_between, push_elements, put_elements};
 use crate::database::key_at;
 use crate::format::LISTS;
 use crate::protocol::{
-    Arguments, Failure, Output, Result, bulk_or_null, first_with_elements, integer, integer_of, is, positive,
-    seconds,
+    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
+    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
+    unlimited,
 };
 use crate::store::Store;
 
-/// Adds elements at an end of a list that may be new, and replies with its length.
+const ZERO_RANK: Failure = Failure::new(
+    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
+     or use negative to start from the end of the list",
+);
+
+/// Adds elements at an end of a list that may be new.
 pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) -> Result {
     store.require(LISTS, "lists")?;
     store.refresh(key);
@@ -50,22 +56,9 @@ fn index_in(list: &List, index: i64) -> Option<usize> {
     usize::try_from(index).ok().filter(|_| index < len)
 }
 
-/// Returns the indexes from one number to another.
-fn range_in(list: &List, (from, until): (i64, i64)) -> Range<usize> {
-    let len = i64::try_from(list.len()).unwrap_or(i64::MAX);
-    let place = |index: i64| if index < 0 { index + len } else { index };
-    let (from, until) = (place(from).max(0), place(until).min(len - 1) + 1);
-    if from < until { index_of(from)..index_of(until) } else { 0..0 }
-}
-
-fn index_of(number: i64) -> usize {
-    usize::try_from(number).unwrap_or(0)
-}
-
 /// Parses the name of an end. Returns true for the head.
 pub(crate) fn is_head(arg: &[u8]) -> Result<bool> {
-    let is_head = is(arg, "left");
-    if is_head || is(arg, "right") { Ok(is_head) } else { Err(Failure::SYNTAX) }
+    choice(arg, &[("left", true), ("right", false)]).ok_or(Failure::SYNTAX)
 }
 
 /// `LPUSH`, `RPUSH` and their relatives that need an existing list.
@@ -84,56 +77,41 @@ pub(crate) fn push(
         }
         push_new(store, key, is_head, &values)?;
     }
-    integer_of(store.part::<List>(key)?.map_or(0, List::len), out);
-    Ok(())
+    reply(out, store.part::<List>(key)?.map_or(0, List::len))
 }
 
 /// `LPOP` and `RPOP`.
 pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_head: bool, out: &mut dyn Output) -> Result {
-    let (key, count) = match args {
-        [key] => (*key, None),
-        [key, count] => (*key, Some(index_of(positive(count)?))),
-        _ => return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" })),
-    };
-    let is_there = store.part::<List>(key)?.is_some();
-    let taken = take_elements(store, key, is_head, count.unwrap_or(1));
-    match count {
-        None => bulk_or_null(taken.first().map(Vec::as_slice), out),
-        Some(_) if !is_there => out.null_array(),
-        Some(_) => write_all(&taken, out),
+    if args.len() > 2 {
+        return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" }));
     }
-    Ok(())
-}
-
-fn write_all(values: &[Vec<u8>], out: &mut dyn Output) {
-    out.array(values.len());
-    for value in values {
-        out.bulk(value);
+    let count = optional_count(&args[1..])?;
+    let is_there = store.part::<List>(args[0])?.is_some();
+    let taken = take_elements(store, args[0], is_head, count.unwrap_or(1));
+    match count {
+        None => reply(out, taken.first()),
+        Some(_) if !is_there => reply(out, NullArray),
+        Some(_) => reply(out, taken),
     }
 }
 
 pub(crate) fn llen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<List>(args[0])?.map_or(0, List::len), out);
-    Ok(())
+    reply(out, store.part::<List>(args[0])?.map_or(0, List::len))
 }
 
 pub(crate) fn lrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let ends = (integer(args[1])?, integer(args[2])?);
+    let (first, last) = (integer(args[1])?, integer(args[2])?);
     let list = store.part::<List>(args[0])?;
-    let range = list.map_or(0..0, |list| range_in(list, ends));
+    let range = list.map_or(0..0, |list| index_range(list.len(), first, last));
     out.array(range.len());
     list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
     Ok(())
 }
 
 pub(crate) fn lindex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(list) = store.part::<List>(args[0])? else {
-        out.null();
-        return Ok(());
-    };
+    let Some(list) = store.part::<List>(args[0])? else { return reply(out, Null) };
     let index = index_in(list, integer(args[1])?);
-    bulk_or_null(index.and_then(|index| list.range(index..index + 1).next()), out);
-    Ok(())
+    reply(out, index.and_then(|index| list.range(index..index + 1).next()))
 }
 
 pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -143,24 +121,16 @@ pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     let position = index.and_then(|index| list.position(index));
     let position = position.ok_or(Failure::new("ERR index out of range"))?;
     put_elements(store, key, vec![(position, value)]);
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// `LINSERT key BEFORE|AFTER pivot element`.
 pub(crate) fn linsert(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, side, pivot, value] = *args else { return Err(Failure::SYNTAX) };
-    let is_after = is(side, "after");
-    if !is_after && !is(side, "before") {
-        return Err(Failure::SYNTAX);
-    }
-    let Some(list) = store.part::<List>(key)? else {
-        out.integer(0);
-        return Ok(());
-    };
+    let is_after = choice(side, &[("after", true), ("before", false)]).ok_or(Failure::SYNTAX)?;
+    let Some(list) = store.part::<List>(key)? else { return reply(out, 0_i64) };
     let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
-        out.integer(-1);
-        return Ok(());
+        return reply(out, -1_i64);
     };
     let index = found + usize::from(is_after);
     let neighbours = index.checked_sub(1).map(|left| (list.position(left), list.position(index)));
@@ -179,7 +149,7 @@ pub(crate) fn lrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
         let found = list.search(value, count < 0, usize::MAX).take(max);
         found.map(|(index, element)| (index, element.position())).collect()
     });
-    integer_of(found.len(), out);
+    found.len().write_to(out);
     if !found.is_empty() {
         if count < 0 {
             // The search ran from the tail.
@@ -204,21 +174,15 @@ fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)>
     ranges
 }
 
-/// Returns the limit that a number means: 0 stands for none.
-const fn unlimited(number: usize) -> usize {
-    if number == 0 { usize::MAX } else { number }
-}
-
 pub(crate) fn ltrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let ends = (integer(args[1])?, integer(args[2])?);
+    let (first, last) = (integer(args[1])?, integer(args[2])?);
     if let Some(list) = store.part::<List>(args[0])? {
-        let kept = range_in(list, ends);
+        let kept = index_range(list.len(), first, last);
         let removed = [0..kept.start, kept.end..list.len()].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
         cut_elements(store, args[0], removed);
     }
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
@@ -239,8 +203,7 @@ pub(crate) fn shift(
 ) -> Result {
     let (from, to) = (args[0], args[1]);
     if store.part::<List>(from)?.is_none() {
-        out.null();
-        return Ok(());
+        return reply(out, Null);
     }
     store.part::<List>(to)?;
     store.require(LISTS, "lists")?;
@@ -250,81 +213,45 @@ pub(crate) fn shift(
     for value in &taken {
         push_elements(store, to, to_head, &[value]);
     }
-    bulk_or_null(taken.first().map(Vec::as_slice), out);
-    Ok(())
+    reply(out, taken.first())
 }
 
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
 pub(crate) fn lmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let more_than_0 = |text: &[u8]| integer(text).ok().filter(|count| *count > 0).map(index_of);
-    let count = more_than_0(args[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
-    let (keys, options) = args[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
-    let (end, rest) = options.split_first().ok_or(Failure::SYNTAX)?;
+    let (keys, end, options) = keys_and_end(args)?;
     let is_head = is_head(end)?;
-    let count = match rest {
-        [] => 1,
-        [arg, count] if is(arg, "count") => {
-            more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?
-        }
-        _ => return Err(Failure::SYNTAX),
-    };
+    let count = pop_count(options)?;
     for key in keys {
         if store.part::<List>(key)?.is_some() {
-            out.array(2);
-            out.bulk(key_at(key));
-            write_all(&take_elements(store, key, is_head, count), out);
-            return Ok(());
+            return reply(out, (key_at(key), take_elements(store, key, is_head, count)));
         }
     }
-    out.null_array();
-    Ok(())
+    reply(out, NullArray)
 }
 
 /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
 pub(crate) fn lpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (mut rank, mut count, mut max) = (1, None, 0);
-    let mut options = &args[2..];
-    while let [option, number, rest @ ..] = options {
-        match () {
-            () if is(option, "rank") => {
-                rank = integer(number)?;
-                if rank == 0 {
-                    return Err(Failure::new(
-                        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
-                         or use negative to start from the end of the list",
-                    ));
-                }
+    let mut options = OptionParser(&args[2..]);
+    while options.has_more() {
+        if let Some(number) = options.value("rank") {
+            rank = integer(number)?;
+            if rank == 0 {
+                return Err(ZERO_RANK);
             }
-            () if is(option, "count") => {
-                let number = positive(number).map_err(|_| Failure::new("ERR COUNT can't be negative"))?;
-                count = Some(index_of(number));
-            }
-            () if is(option, "maxlen") => {
-                max = index_of(positive(number).map_err(|_| Failure::new("ERR MAXLEN can't be negative"))?);
-            }
-            () => return Err(Failure::SYNTAX),
+        } else if let Some(number) = options.value("count") {
+            count = Some(at_least(0, number, "ERR COUNT can't be negative")?);
+        } else {
+            let number = options.value("maxlen").ok_or(Failure::SYNTAX)?;
+            max = at_least(0, number, "ERR MAXLEN can't be negative")?;
         }
-        options = rest;
-    }
-    if !options.is_empty() {
-        return Err(Failure::SYNTAX);
     }
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
         let found = list.search(args[1], rank < 0, unlimited(max)).map(|(index, _)| index);
         found.skip(skipped).take(count.map_or(1, unlimited)).collect()
     });
-    match (count, found.first()) {
-        (None, None) => out.null(),
-        (None, Some(index)) => integer_of(*index, out),
-        (Some(_), _) => {
-            out.array(found.len());
-            for index in found {
-                integer_of(index, out);
-            }
-        }
-    }
-    Ok(())
+    if count.is_some() { reply(out, found) } else { reply(out, found.first()) }
 }
 
 /// `BLPOP key ... timeout` and `BRPOP`.
@@ -334,16 +261,13 @@ pub(crate) fn blocking_pop(
     is_head: bool,
     out: &mut dyn Output,
 ) -> Result {
-    first_with_elements(args, out, |key, out| {
+    for key in keys_before_timeout(args)? {
         store.part::<List>(key)?;
-        let taken = take_elements(store, key, is_head, 1).pop();
-        if let Some(value) = &taken {
-            out.array(2);
-            out.bulk(key_at(key));
-            out.bulk(value);
+        if let Some(value) = take_elements(store, key, is_head, 1).pop() {
+            return reply(out, (key_at(key), value));
         }
-        Ok(taken.is_some())
-    })
+    }
+    reply(out, NullArray)
 }
 
 /// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::Members;
 use super::writes::{add_members, remove_members};
 use crate::protocol::{
-    Arguments, Failure, Output, Random, Result, Scan, Scanned, bulk_or_null, distinct_indexes, integer,
-    integer_of, is, positive,
+    Arguments, Failure, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
+    optional_count, reply, unlimited,
 };
 use crate::store::Store;
 
@@ -32,8 +32,7 @@ pub(crate) fn sadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     let new = distinct(new.collect()).len();
     store.refresh(key);
     add_members(store, key, members);
-    integer_of(new, out);
-    Ok(())
+    reply(out, new)
 }
 
 pub(crate) fn srem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -44,16 +43,12 @@ pub(crate) fn srem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     if !there.is_empty() {
         remove_members(store, key, &there);
     }
-    integer_of(there.len(), out);
-    Ok(())
+    reply(out, there.len())
 }
 
 pub(crate) fn smove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [from, to, member] = [args[0], args[1], args[2]];
-    let Some(set) = store.part::<Members>(from)? else {
-        out.integer(0);
-        return Ok(());
-    };
+    let Some(set) = store.part::<Members>(from)? else { return reply(out, 0_i64) };
     let is_there = set.contains(member);
     store.part::<Members>(to)?;
     if is_there && from != to {
@@ -61,19 +56,16 @@ pub(crate) fn smove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         store.refresh(to);
         add_members(store, to, &[member]);
     }
-    out.integer(i64::from(is_there));
-    Ok(())
+    reply(out, is_there)
 }
 
 pub(crate) fn scard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Members>(args[0])?.map_or(0, Members::len), out);
-    Ok(())
+    reply(out, store.part::<Members>(args[0])?.map_or(0, Members::len))
 }
 
 pub(crate) fn sismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let is_there = store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1]));
-    out.integer(i64::from(is_there));
-    Ok(())
+    reply(out, is_there)
 }
 
 pub(crate) fn smismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -103,13 +95,7 @@ pub(crate) fn sscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             (next, found.into_iter().map(|(member, _)| member).collect())
         }
     };
-    out.array(2);
-    out.bulk(next.to_string().as_bytes());
-    out.array(found.len());
-    for member in found {
-        out.bulk(member);
-    }
-    Ok(())
+    reply(out, (next.to_string(), found))
 }
 
 pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -125,11 +111,7 @@ pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
 }
 
 pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let count = match &args[1..] {
-        [] => None,
-        [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
-        _ => return Err(Failure::SYNTAX),
-    };
+    let count = optional_count(&args[1..])?;
     let mut rng = store.rng.clone();
     let key = args[0];
     let taken: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
@@ -140,15 +122,7 @@ pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     if !taken.is_empty() {
         remove_members(store, key, &taken.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
-    if count.is_some() {
-        out.set(taken.len());
-        for member in &taken {
-            out.bulk(member);
-        }
-    } else {
-        bulk_or_null(taken.first().map(Vec::as_slice), out);
-    }
-    Ok(())
+    if count.is_some() { reply_with_set(&taken, out) } else { reply(out, taken.first()) }
 }
 
 /// Combines sets. The result is sorted.
@@ -194,16 +168,17 @@ fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     Ok(distinct(difference))
 }
 
-fn answer(store: &Store, keys: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
-    let members = combine(store, keys)?;
+#[expect(clippy::unnecessary_wraps, reason = "a command returns this")]
+fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> Result {
     out.set(members.len());
-    for member in &members {
-        out.bulk(member);
+    for member in members {
+        member.write_to(out);
     }
     Ok(())
 }
 
-fn keep(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
+/// Replaces the content of the first key with a combination of the others.
+fn store_result(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
     let members: Vec<_> = combine(store, &args[1..])?.into_iter().map(<[u8]>::to_vec).collect();
     if store.keys.table().find(args[0]).is_some() {
         store.clear(args[0]);
@@ -212,48 +187,41 @@ fn keep(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &mut dyn 
         store.refresh(args[0]);
         add_members(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
-    integer_of(members.len(), out);
-    Ok(())
+    reply(out, members.len())
 }
 
 pub(crate) fn sunion(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, args, union, out)
+    reply_with_set(&union(store, args)?, out)
 }
 
 pub(crate) fn sinter(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, args, intersection, out)
+    reply_with_set(&intersection(store, args)?, out)
 }
 
 pub(crate) fn sdiff(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    answer(store, args, difference, out)
+    reply_with_set(&difference(store, args)?, out)
 }
 
 pub(crate) fn sunionstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, args, union, out)
+    store_result(store, args, union, out)
 }
 
 pub(crate) fn sinterstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, args, intersection, out)
+    store_result(store, args, intersection, out)
 }
 
 pub(crate) fn sdiffstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    keep(store, args, difference, out)
+    store_result(store, args, difference, out)
 }
 
 pub(crate) fn sintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let count =
-        integer(args[0]).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0);
-    let count = count.ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
+    let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let keys = args.get(1..=count);
     let keys = keys.ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
     let limit = match &args[count + 1..] {
         [] => 0,
-        [arg, limit] if is(arg, "limit") => {
-            let limit = integer(limit).ok().and_then(|limit| usize::try_from(limit).ok());
-            limit.ok_or(Failure::new("ERR LIMIT can't be negative"))?
-        }
+        [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,
         _ => return Err(Failure::SYNTAX),
     };
-    integer_of(common(store, keys)?.take(if limit == 0 { usize::MAX } else { limit }).count(), out);
-    Ok(())
+    reply(out, common(store, keys)?.take(unlimited(limit)).count())
 }

@@ -1,7 +1,7 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::writes::{add_stock, give_stock, linked_directory, stock_at, take_stock};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, ToReply, integer, is, write_fields, write_map};
 use crate::store::Store;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
@@ -17,18 +17,13 @@ pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     match args {
         [action, _] if is(action, "show") => {
             out.map(4);
-            out.bulk(b"left");
-            out.integer(stock.left());
-            out.bulk(b"here");
-            out.integer(stock.here);
+            write_fields(out, &[("left", &stock.left()), ("here", &stock.here)]);
             out.bulk(b"others");
-            out.map(stock.others.len());
-            for (site, part) in &stock.others {
-                out.bulk(site.as_bytes());
-                out.integer(*part);
-            }
-            out.bulk(b"lost");
-            out.integer(stock.lost);
+            write_map(
+                out,
+                &stock.others.iter().map(|(site, units)| (&site[..], units as _)).collect::<Vec<_>>(),
+            );
+            write_fields(out, &[("lost", &stock.lost)]);
         }
         [action, _, count] if is(action, "add") => {
             let count = units(count)?;
@@ -42,10 +37,7 @@ pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             out.integer(left);
         }
         [action, _, count, options @ ..] if is(action, "take") => {
-            match take(store, key, units(count)?, options)? {
-                Some(sold) => out.integer(stock.left() - sold),
-                None => out.null(),
-            }
+            take(store, key, units(count)?, options)?.map(|sold| stock.left() - sold).write_to(out);
         }
         [action, _, count, site] if is(action, "give") => {
             let (count, site) = (units(count)?, std::str::from_utf8(site).unwrap_or_default());
@@ -94,8 +86,6 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Arguments<'_>) -> Re
 }
 
 pub(crate) fn units(count: &[u8]) -> Result<i64> {
-    integer(count)
-        .ok()
-        .filter(|count| *count > 0)
-        .ok_or(Failure::new("ERR the number of units must be a positive integer"))
+    let count = integer(count).ok().filter(|count| *count > 0);
+    count.ok_or(Failure::new("ERR the number of units must be a positive integer"))
 }

@@ -9,8 +9,7 @@ use crate::number::{Number, parse_integer};
 use crate::ordered;
 use crate::protocol::{Failure, Result};
 use crate::store::Store;
-use crate::types::hash::Fields;
-use crate::types::hash::commands::increment_field;
+use crate::types::hash::commands::{increment_field, pairs};
 
 /// Longest time for which a site waits until its clock has reached the beginning of a generation, in milliseconds. A later beginning
 /// is from a clock that was wrong.
@@ -22,11 +21,8 @@ pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     let others = ordered::collect(other_sites(store).map(|site| (site, 0)));
     let mut stock = Stock { here: 0, others, lost: removed.max(0) };
     for StockPart { site, directory, count, .. } in valid {
-        let sum = match store
-            .directories
-            .owner_of(&site, directory)
-            .and_then(|owner| stock.others.get_mut(owner))
-        {
+        let owner = store.directories.owner_of(&site, directory);
+        let sum = match owner.and_then(|owner| stock.others.get_mut(owner)) {
             _ if store.directories.is_own(directory) => &mut stock.here,
             Some(others) => others,
             None => &mut stock.lost,
@@ -105,11 +101,8 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
     // Any other hash can have fields that look like parts without a generation.
     let is_part =
         |part: &StockPart| !part.generation.is_empty() || other_sites(store).any(|site| site == part.site);
-    match parts
-        .valid
-        .iter()
-        .find(|part| part.count > 0 && !store.directories.is_own(part.directory) && is_part(part))
-    {
+    let is_elsewhere = |part: &StockPart| part.count > 0 && !store.directories.is_own(part.directory);
+    match parts.valid.iter().find(|part| is_elsewhere(part) && is_part(part)) {
         Some(StockPart { site, .. }) => Err(Failure::from(format!(
             "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
         ))),
@@ -126,12 +119,8 @@ pub(crate) fn renew_stock(store: &mut Store, name: &[u8]) {
     }
     for part in parts.valid {
         store.clear_field(name, part.name().as_bytes());
-        increment_field(
-            store,
-            name,
-            name_of(&part.site, part.directory, &generation).as_bytes(),
-            Number::from(part.count),
-        );
+        let field = name_of(&part.site, part.directory, &generation);
+        increment_field(store, name, field.as_bytes(), part.count.into());
     }
 }
 
@@ -153,9 +142,7 @@ fn parts_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockPart>> {
 fn parts(store: &Store, name: &[u8]) -> Result<StockParts> {
     let mut generations = Vec::new();
     let mut valid = Vec::new();
-    for (field, value) in
-        store.part::<Fields>(name)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
-    {
+    for (field, value) in pairs(store, name)? {
         let field = std::str::from_utf8(field).map_err(|_| Failure::WRONG_TYPE)?;
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());

@@ -9,7 +9,10 @@ use super::Stream;
 use super::id::Id;
 use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
 use crate::format::STREAMS;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::protocol::{
+    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
+    unsigned,
+};
 use crate::store::Store;
 use crate::types::StreamEntry;
 
@@ -30,6 +33,14 @@ pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
     Ok(Id { ms: number(ms)?, count: count.map_or(Ok(missing), number)? })
 }
 
+/// Parses ids, sorts them, and removes duplicates.
+fn distinct_ids(args: Arguments<'_>) -> Result<Vec<Id>> {
+    let mut ids = args.iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>()?;
+    ids.sort_unstable();
+    ids.dedup();
+    Ok(ids)
+}
+
 /// Parses an end of a range. `-` and `+` stand for all ids, and a parenthesis excludes the id.
 pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
     match text {
@@ -47,7 +58,7 @@ pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
 /// A limit for the entries of a stream.
 struct Trim {
     limit: Limit,
-    /// True for `~`. Only whole [nodes](crate::types::STREAM_NODE) are removed then.
+    /// True for `~`. Only whole [nodes](super::STREAM_NODE) are removed then.
     is_about: bool,
     /// The value of `LIMIT`: most entries that are removed, or 0.
     max: Option<usize>,
@@ -68,39 +79,43 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(mut args: Arguments<'a>, adds: bool) -> Result<Self> {
-        let (mut limit, mut is_about, mut max) = (None, false, None);
-        let (mut only_known, mut is_late) = (false, false);
-        while let [option, rest @ ..] = args {
-            let name = if is(option, "maxlen") { "maxlen" } else { "minid" };
-            if is(option, name) && !rest.is_empty() {
+    /// Parses the options of `XADD`, or those of `XTRIM` if `adds` is false.
+    fn parse(args: Arguments<'a>, adds: bool) -> Result<Self> {
+        let mut limit = None;
+        let mut is_about = false;
+        let mut max = None;
+        let mut only_known = false;
+        let mut is_late = false;
+        let mut options = OptionParser(args);
+        while let Some(option) = options.0.first() {
+            if let Some(mut threshold) = options.value("maxlen").or_else(|| options.value("minid")) {
                 if limit.is_some() {
                     return Err(TWO_LIMITS);
                 }
-                is_about = rest.len() > 1 && rest[0] == b"~";
-                let rest = &rest[usize::from(rest.len() > 1 && [&b"~"[..], b"="].contains(&rest[0]))..];
-                limit = Some(if name == "minid" {
-                    Limit::First(id(rest[0], 0)?)
+                if matches!(threshold, b"~" | b"=")
+                    && let Some(next) = options.0.split_off_first()
+                {
+                    is_about = threshold == b"~";
+                    threshold = next;
+                }
+                limit = Some(if is(option, "minid") {
+                    Limit::First(id(threshold, 0)?)
                 } else {
-                    let length = usize::try_from(integer(rest[0])?);
-                    Limit::Length(length.map_err(|_| Failure::new("ERR The MAXLEN argument must be >= 0."))?)
+                    Limit::Length(unsigned(threshold, "ERR The MAXLEN argument must be >= 0.")?)
                 });
-                args = &rest[1..];
-            } else if is(option, "limit") && !rest.is_empty() {
-                let number = usize::try_from(integer(rest[0])?);
-                max = Some(number.map_err(|_| Failure::new("ERR The LIMIT argument must be >= 0."))?);
-                args = &rest[1..];
-            } else if adds && is(option, "nomkstream") {
-                (only_known, args) = (true, rest);
-            } else if adds && is(option, "late") {
-                (is_late, args) = (true, rest);
-            } else if adds {
-                break;
-            } else {
+            } else if let Some(number) = options.value("limit") {
+                max = Some(unsigned(number, "ERR The LIMIT argument must be >= 0.")?);
+            } else if !adds {
                 return Err(Failure::SYNTAX);
+            } else if options.flag("nomkstream") {
+                only_known = true;
+            } else if options.flag("late") {
+                is_late = true;
+            } else {
+                break;
             }
         }
-        let problem = match (&limit, max) {
+        Err(Failure::new(match (limit, max) {
             (None, Some(1..)) => {
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
             }
@@ -108,13 +123,11 @@ impl<'a> Options<'a> {
             (_, Some(_)) if !is_about => {
                 "ERR syntax error, LIMIT cannot be used without the special ~ option"
             }
-            _ => "",
-        };
-        if !problem.is_empty() {
-            return Err(Failure::new(problem));
-        }
-        let trim = limit.map(|limit| Trim { limit, is_about, max });
-        Ok(Self { trim, only_known, is_late, rest: args })
+            (limit, max) => {
+                let trim = limit.map(|limit| Trim { limit, is_about, max });
+                return Ok(Self { trim, only_known, is_late, rest: options.0 });
+            }
+        }))
     }
 }
 
@@ -158,8 +171,7 @@ pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     }
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && only_known {
-        out.null();
-        return Ok(());
+        return reply(out, Null);
     }
     let last = stream.map_or(Id::MIN, Stream::last_id);
     if last == Id::MAX {
@@ -190,8 +202,7 @@ pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     if let Some(trim) = trim {
         shorten(store, key, &trim)?;
     }
-    out.bulk(id.to_string().as_bytes());
-    Ok(())
+    reply(out, id)
 }
 
 /// The id that `XADD` asks for.
@@ -218,55 +229,40 @@ impl Wanted {
 pub(crate) fn xtrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let options = Options::parse(&args[1..], false)?;
     let removed = options.trim.map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
-    integer_of(removed, out);
-    Ok(())
+    reply(out, removed)
 }
 
 pub(crate) fn xlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<Stream>(args[0])?.map_or(0, Stream::len), out);
-    Ok(())
+    reply(out, store.part::<Stream>(args[0])?.map_or(0, Stream::len))
 }
 
 pub(crate) fn xdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?;
-    let ids = args[1..].iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>();
-    let Some(stream) = stream else {
-        out.integer(0);
-        return Ok(());
-    };
-    let mut ids = ids?;
-    ids.sort_unstable();
-    ids.dedup();
+    let Some(stream) = store.part::<Stream>(args[0])? else { return reply(out, 0_i64) };
+    let mut ids = distinct_ids(&args[1..])?;
     ids.retain(|id| stream.has_entry(*id));
-    integer_of(ids.len(), out);
     if !ids.is_empty() {
-        cut_entries(store, args[0], ids.into_iter().map(|id| (id, None)).collect());
+        cut_entries(store, args[0], ids.iter().map(|id| (*id, None)).collect());
     }
-    Ok(())
+    reply(out, ids.len())
 }
 
 /// `XSETID key last-id [ENTRIESADDED number] [MAXDELETEDID id]`.
 pub(crate) fn xsetid(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let last = id(args[1], 0)?;
-    let (mut added, mut removed, mut options) = (None, None, &args[2..]);
-    while let [option, value, rest @ ..] = options {
-        if is(option, "entriesadded") {
-            let number = u64::try_from(integer(value)?);
-            added = Some(number.map_err(|_| Failure::new("ERR entries_added must be positive"))?);
-        } else if is(option, "maxdeletedid") {
-            removed = Some(id(value, 0)?);
-            if removed > Some(last) {
-                return Err(Failure::new(
-                    "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
-                ));
-            }
-        } else {
-            return Err(Failure::SYNTAX);
+    let mut added = None;
+    let mut removed = None;
+    let mut options = OptionParser(&args[2..]);
+    while options.has_more() {
+        if let Some(number) = options.value("entriesadded") {
+            added = Some(unsigned(number, "ERR entries_added must be positive")?);
+            continue;
         }
-        options = rest;
-    }
-    if !options.is_empty() {
-        return Err(Failure::SYNTAX);
+        removed = Some(id(options.value("maxdeletedid").ok_or(Failure::SYNTAX)?, 0)?);
+        if removed > Some(last) {
+            return Err(Failure::new(
+                "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
+            ));
+        }
     }
     let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
@@ -280,50 +276,36 @@ pub(crate) fn xsetid(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         ));
     }
     set_last_id(store, args[0], last, added, removed.filter(|id| *id > Id::MIN));
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// `XRANGE key start end [COUNT count]`, and `XREVRANGE` with the ends in the other order.
 pub(crate) fn xrange(store: &mut Store, args: Arguments<'_>, is_back: bool, out: &mut dyn Output) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
     let (first, last) = (end(args[first], false)?, end(args[last], true)?);
-    let (mut max, mut options) = (None, &args[3..]);
-    while let [option, number, rest @ ..] = options
-        && is(option, "count")
-    {
-        (max, options) = (Some(usize::try_from(integer(number)?).unwrap_or(0)), rest);
+    let mut max = usize::MAX;
+    let mut options = OptionParser(&args[3..]);
+    while options.has_more() {
+        max = saturating(options.value("count").ok_or(Failure::SYNTAX)?)?;
     }
-    if !options.is_empty() {
-        return Err(Failure::SYNTAX);
-    }
-    let stream = store.part::<Stream>(args[0])?;
-    if max == Some(0) && stream.is_some() {
-        out.null_array();
-        return Ok(());
-    }
-    let (count, stream) = (max.unwrap_or(usize::MAX), stream.into_iter());
-    let entries: Vec<_> = if is_back {
-        stream.flat_map(|stream| stream.range_back(first, last)).take(count).collect()
-    } else {
-        stream.flat_map(|stream| stream.range(first, last)).take(count).collect()
-    };
-    write_entries(&entries, out);
-    Ok(())
-}
-
-pub(crate) fn write_entries(entries: &[StreamEntry<'_>], out: &mut dyn Output) {
-    out.array(entries.len());
-    for entry in entries {
-        write_entry(entry, out);
+    match store.part::<Stream>(args[0])? {
+        None => reply(out, Vec::<Id>::new()),
+        Some(_) if max == 0 => reply(out, NullArray),
+        Some(stream) if is_back => reply(out, stream.range_back(first, last).take(max).collect::<Vec<_>>()),
+        Some(stream) => reply(out, stream.range(first, last).take(max).collect::<Vec<_>>()),
     }
 }
 
-pub(crate) fn write_entry(entry: &StreamEntry<'_>, out: &mut dyn Output) {
-    out.array(2);
-    out.bulk(entry.id.to_string().as_bytes());
-    out.array(entry.texts.len());
-    entry.texts.iter().for_each(|text| out.bulk(text));
+impl ToReply for Id {
+    fn write_to(&self, out: &mut dyn Output) {
+        self.to_string().write_to(out);
+    }
+}
+
+impl ToReply for StreamEntry<'_> {
+    fn write_to(&self, out: &mut dyn Output) {
+        (self.id, &self.texts).write_to(out);
+    }
 }
 
 #[cfg(test)]

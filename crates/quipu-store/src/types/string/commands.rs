@@ -1,7 +1,5 @@
 //! Strings. A write replaces everything that its author had seen. Of concurrent writes the latest wins.
 
-#![expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
-
 pub(crate) mod bits;
 pub(crate) mod lcs;
 
@@ -14,8 +12,8 @@ use super::writes::{claim, set_string, string_text, write_part, write_string};
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, bulk_or_null, integer,
-    integer_of, is,
+    Arguments, Failure, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
+    index_range, integer, is, reply, unsigned,
 };
 use crate::store::Store;
 use crate::types::counter::tally::Packed;
@@ -29,7 +27,7 @@ fn string_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [
     }
 }
 
-/// Does the same, also for a `HyperLogLog`. A missing key has an empty string.
+/// Returns a string or a `HyperLogLog`, for readers of its length or of a range. A missing key has an empty string.
 fn text_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
     match string_text(store, key) {
         Ok(text) => Ok(text.unwrap_or_default()),
@@ -46,7 +44,7 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
             let sum: i64 = tallies.iter().map(Packed::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
         }
-        Some(_) => bulk_or_null(string_or_sketch(store, key)?.as_deref(), out),
+        Some(_) => string_or_sketch(store, key)?.write_to(out),
     }
     Ok(())
 }
@@ -69,8 +67,7 @@ pub(crate) fn mget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 pub(crate) fn strlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(text_or_sketch(store, args[0])?.len(), out);
-    Ok(())
+    reply(out, text_or_sketch(store, args[0])?.len())
 }
 
 /// Options of `SET` and `GETEX`.
@@ -87,26 +84,24 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(options: &[&'a [u8]], command: &str) -> Result<Self> {
+    /// Parses the options of `SET`, or those of `GETEX` if `is_set` is false.
+    fn parse(options: Arguments<'a>, is_set: bool) -> Result<Self> {
         let mut parsed = Self::default();
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
-            let is_set = command == "set";
             match () {
                 () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
                 () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
                 () if is_set && is(option, "get") => parsed.answers_old = true,
-                () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
-                    parsed.keeps_expiry = true;
-                }
+                () if is_set && is(option, "keepttl") && parsed.time.is_none() => parsed.keeps_expiry = true,
                 () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
+                () if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists => {
+                    return Err(Failure::SYNTAX);
+                }
                 () => {
-                    let unit = unit(option).ok_or(Failure::SYNTAX)?;
-                    let time = rest.next().ok_or(Failure::SYNTAX)?;
-                    if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists {
-                        return Err(Failure::SYNTAX);
-                    }
-                    parsed.time = Some((time, unit));
+                    let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
+                    parsed.time =
+                        Some(rest.next().copied().zip(choice(option, &units)).ok_or(Failure::SYNTAX)?);
                 }
             }
         }
@@ -124,11 +119,6 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Arguments<'_>) -
     args.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
-fn unit(option: &[u8]) -> Option<Unit> {
-    let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
-    units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
-}
-
 /// Parses a time, which must be positive, and returns the expiry.
 fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     match integer(time)? {
@@ -141,10 +131,9 @@ pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
     let (key, value) = (args[0], args[1]);
     if let [_, _] = args {
         set_string(store, key, value);
-        out.status("OK");
-        return Ok(());
+        return reply(out, OK);
     }
-    let options = Options::parse(&args[2..], "set")?;
+    let options = Options::parse(&args[2..], true)?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_sketch(store, key)?.map(Cow::into_owned) } else { None };
@@ -161,7 +150,7 @@ pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
         }
     }
     match (options.answers_old, allowed) {
-        (true, _) => bulk_or_null(old.as_deref(), out),
+        (true, _) => old.write_to(out),
         (false, true) => out.status("OK"),
         (false, false) => out.null(),
     }
@@ -174,8 +163,7 @@ pub(crate) fn setnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         store.refresh(args[0]);
         claim(store, args[0], args[1], false);
     }
-    out.integer(i64::from(!is_there));
-    Ok(())
+    reply(out, !is_there)
 }
 
 pub(crate) fn setex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -196,15 +184,13 @@ fn set_for(
     let expiry = positive(args[1], unit, store.now(), command)?;
     set_string(store, args[0], args[2]);
     store.expire_at(args[0], expiry);
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 pub(crate) fn getset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_sketch(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
-    bulk_or_null(old.as_deref(), out);
-    Ok(())
+    reply(out, old)
 }
 
 pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -212,12 +198,11 @@ pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     if old.is_some() {
         store.clear(args[0]);
     }
-    bulk_or_null(old.as_deref(), out);
-    Ok(())
+    reply(out, old)
 }
 
 pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let options = Options::parse(&args[1..], "getex")?;
+    let options = Options::parse(&args[1..], false)?;
     let value = string_or_sketch(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
@@ -226,37 +211,27 @@ pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             store.persist(args[0]);
         }
     }
-    bulk_or_null(value.as_deref(), out);
-    Ok(())
+    reply(out, value)
 }
 
 pub(crate) fn mset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    write_all(store, args, "mset")?;
-    out.status("OK");
-    Ok(())
+    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("mset")) };
+    for [key, value] in pairs {
+        set_string(store, key, value);
+    }
+    reply(out, OK)
 }
 
 pub(crate) fn msetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    if !args.len().is_multiple_of(2) {
-        return Err(Failure::wrong_number("msetnx"));
-    }
-    let free = args.iter().step_by(2).all(|key| store.get(key).is_none());
+    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("msetnx")) };
+    let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
     if free {
-        for [key, value] in args.as_chunks::<2>().0 {
+        for [key, value] in pairs {
             store.refresh(key);
             claim(store, key, value, false);
         }
     }
-    out.integer(i64::from(free));
-    Ok(())
-}
-
-fn write_all(store: &mut Store, args: Arguments<'_>, command: &str) -> Result {
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
-    for [key, value] in pairs {
-        set_string(store, key, value);
-    }
-    Ok(())
+    reply(out, free)
 }
 
 pub(crate) fn append(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -264,40 +239,33 @@ pub(crate) fn append(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     if length + args[1].len() > LONGEST {
         return Err(Failure::TOO_LONG);
     }
-    integer_of(write_part(store, args[0], length, args[1]), out);
-    Ok(())
+    reply(out, write_part(store, args[0], length, args[1]))
 }
 
 pub(crate) fn setrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let offset = integer(args[1])?;
-    let offset = usize::try_from(offset).map_err(|_| Failure::new("ERR offset is out of range"))?;
+    let offset: usize = unsigned(args[1], "ERR offset is out of range")?;
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if args[2].is_empty() {
-        integer_of(length, out);
-        return Ok(());
+        return reply(out, length);
     }
     offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
-    integer_of(write_part(store, args[0], offset, args[2]), out);
-    Ok(())
+    reply(out, write_part(store, args[0], offset, args[2]))
 }
 
 pub(crate) fn getrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (start, end) = (integer(args[1])?, integer(args[2])?);
     let text = text_or_sketch(store, args[0])?;
-    out.bulk(&text.get(part(text.len(), start, end)));
-    Ok(())
+    reply(
+        out,
+        text.get(if start < 0 && end < 0 && start > end {
+            0..0
+        } else {
+            string_range(text.len(), start, end)
+        }),
+    )
 }
 
-/// Returns the bytes from `start` to `end`, inclusive. Negative positions count from the end.
-fn part(length: usize, start: i64, end: i64) -> Range<usize> {
-    let length = i64::try_from(length).unwrap_or(i64::MAX);
-    if start < 0 && end < 0 && start > end {
-        return 0..0;
-    }
-    let cell = |index: i64| if index < 0 { (length + index).max(0) } else { index };
-    let (start, end) = (cell(start), cell(end).min(length - 1));
-    match (usize::try_from(start), usize::try_from(end)) {
-        (Ok(start), Ok(end)) if start <= end => start..end + 1,
-        _ => 0..0,
-    }
+/// Returns the indexes from `start` to `end`, both included. Negative ones count from the end, and stop at the first index.
+fn string_range(len: usize, start: i64, end: i64) -> Range<usize> {
+    index_range(len, start, end.max(-i64::try_from(len).unwrap_or(i64::MAX)))
 }

@@ -1,4 +1,4 @@
-//! Sorted sets: members and their scores. [`ranges`](super::commands::ranges) has the commands for several members in order.
+//! Sorted sets: members and their scores. [`ranges`] has the commands for several members in order.
 
 #![expect(clippy::similar_names, reason = "a store has scores")]
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
@@ -7,6 +7,7 @@ pub(crate) mod geo;
 pub(crate) mod ranges;
 pub(crate) mod unions;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::SortedSet;
@@ -15,8 +16,8 @@ use crate::database::key_at;
 use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
-    Arguments, Failure, Output, Random, Result, Scan, Scanned, first_with_elements, float, integer,
-    integer_of, is, positive, seconds, text_of,
+    Arguments, Failure, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
+    keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of,
 };
 use crate::store::Store;
 use crate::types::string::Rule;
@@ -40,8 +41,7 @@ pub(crate) fn keep_scores(
         store.refresh(key);
         write_scores(store, key, Rule::Set, &members);
     }
-    integer_of(members.len(), out);
-    Ok(())
+    reply(out, members.len())
 }
 
 /// The options of `ZADD`.
@@ -127,8 +127,7 @@ pub(crate) fn zadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
         return increment(store, args[0], scores[0], &options, out);
     }
     let (added, changed) = add(store, args[0], &scores, &options)?;
-    integer_of(if options.counts_changes { added + changed } else { added }, out);
-    Ok(())
+    reply(out, if options.counts_changes { added + changed } else { added })
 }
 
 /// Writes scores, and returns how many members are new and how many have another score.
@@ -172,10 +171,7 @@ fn increment(
     let known = store.part::<SortedSet>(key)?.and_then(|set| set.score(member));
     let new = options.apply(known, by)?;
     store.require(SCORES, "sorted sets")?;
-    let Some(new) = new else {
-        out.null();
-        return Ok(());
-    };
+    let Some(new) = new else { return reply(out, Null) };
     if by != 0.0 || known.is_none() {
         store.refresh(key);
         match Number::of_float(by).filter(|_| new.is_finite()) {
@@ -183,8 +179,7 @@ fn increment(
             None => write_scores(store, key, Rule::Set, &[(member, new)]),
         }
     }
-    out.double(store.part::<SortedSet>(key)?.and_then(|set| set.score(member)).unwrap_or(new));
-    Ok(())
+    reply(out, store.part::<SortedSet>(key)?.and_then(|set| set.score(member)).unwrap_or(new))
 }
 
 pub(crate) fn zrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -193,60 +188,34 @@ pub(crate) fn zrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
     there.sort_unstable();
     there.dedup();
-    if !there.is_empty() {
-        remove_scores(store, args[0], &there);
-    }
-    integer_of(there.len(), out);
-    Ok(())
+    remove_scores(store, args[0], &there);
+    reply(out, there.len())
 }
 
 pub(crate) fn zcard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    integer_of(store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len), out);
-    Ok(())
-}
-
-fn double_or_null(score: Option<f64>, out: &mut dyn Output) {
-    match score {
-        Some(score) => out.double(score),
-        None => out.null(),
-    }
+    reply(out, store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len))
 }
 
 pub(crate) fn zscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    double_or_null(store.part::<SortedSet>(args[0])?.and_then(|set| set.score(args[1])), out);
-    Ok(())
+    reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.score(args[1])))
 }
 
 pub(crate) fn zmscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
-    args[1..].iter().for_each(|member| double_or_null(set.and_then(|set| set.score(member)), out));
+    args[1..].iter().for_each(|member| set.and_then(|set| set.score(member)).write_to(out));
     Ok(())
 }
 
 pub(crate) fn zrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    rank(store, args, out, |rank, _| rank)
+    reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1])))
 }
 
 pub(crate) fn zrevrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    rank(store, args, out, |rank, len| len - 1 - rank)
-}
-
-fn rank(
-    store: &Store,
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-    shown: impl Fn(usize, usize) -> usize,
-) -> Result {
-    let found = store.part::<SortedSet>(args[0])?.and_then(|set| {
-        let rank = set.rank(set.score(args[1])?, args[1]);
-        Some(shown(rank, set.len()))
-    });
-    match found {
-        Some(rank) => integer_of(rank, out),
-        None => out.null(),
-    }
-    Ok(())
+    reply(
+        out,
+        store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1]).map(|rank| set.len() - 1 - rank)),
+    )
 }
 
 pub(crate) fn zrandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -275,14 +244,9 @@ pub(crate) fn zscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             (next, found.collect())
         }
     };
-    out.array(2);
-    out.bulk(next.to_string().as_bytes());
-    out.array(2 * found.len());
-    for (member, score) in found {
-        out.bulk(member);
-        out.bulk(text_of(score).as_bytes());
-    }
-    Ok(())
+    let found =
+        found.iter().flat_map(|(member, score)| [Cow::from(*member), text_of(*score).into_bytes().into()]);
+    reply(out, (next.to_string(), found.collect::<Vec<_>>()))
 }
 
 pub(crate) fn zpopmin(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -294,19 +258,11 @@ pub(crate) fn zpopmax(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 }
 
 fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
-    let count = match &args[1..] {
-        [] => None,
-        [count] => Some(usize::try_from(positive(count)?).unwrap_or(usize::MAX)),
-        _ => return Err(Failure::SYNTAX),
-    };
+    let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
     let taken = take(store, args[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
-        (None, [(member, score)]) => {
-            out.array(2);
-            out.bulk(member);
-            out.double(*score);
-        }
+        (None, [member]) => member.write_to(out),
         _ => write_members(taken.iter().map(|(member, score)| (&member[..], *score)), true, out),
     }
     Ok(())
@@ -314,55 +270,37 @@ fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Outp
 
 /// Removes the first or last members of a sorted set, and returns them in this order.
 pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -> Vec<(Vec<u8>, f64)> {
-    let set = store.part::<SortedSet>(key).ok().flatten();
-    let taken = set.map_or_else(Vec::new, |set| {
-        let count = count.min(set.len());
-        let ranks = if is_last { set.len() - count..set.len() } else { 0..count };
-        let mut members: Vec<_> = set.range(ranks).map(|(member, score)| (member.to_vec(), score)).collect();
-        if is_last {
-            members.reverse();
-        }
-        members
-    });
-    if !taken.is_empty() {
-        remove_scores(store, key, &taken.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
+    let Ok(Some(set)) = store.part::<SortedSet>(key) else { return Vec::new() };
+    let count = count.min(set.len());
+    let ranks = if is_last { set.len() - count..set.len() } else { 0..count };
+    let mut taken = owned(set.range(ranks));
+    if is_last {
+        taken.reverse();
     }
+    remove(store, key, &taken);
     taken
+}
+
+/// Copies members, so that the store can change.
+fn owned<'a>(members: impl IntoIterator<Item = (&'a [u8], f64)>) -> Vec<(Vec<u8>, f64)> {
+    members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect()
+}
+
+fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
+    remove_scores(store, key, &members.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
 pub(crate) fn zmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let more_than_0 = |text: &[u8]| {
-        integer(text).ok().and_then(|count| usize::try_from(count).ok()).filter(|count| *count > 0)
-    };
-    let count = more_than_0(args[0]).ok_or(Failure::new("ERR numkeys should be greater than 0"))?;
-    let (keys, options) = args[1..].split_at_checked(count).ok_or(Failure::SYNTAX)?;
-    let (end, count) = match options {
-        [end] => (end, 1),
-        [end, arg, count] if is(arg, "count") => {
-            (end, more_than_0(count).ok_or(Failure::new("ERR count should be greater than 0"))?)
-        }
-        _ => return Err(Failure::SYNTAX),
-    };
-    if !is(end, "min") && !is(end, "max") {
-        return Err(Failure::SYNTAX);
-    }
+    let (keys, end, options) = keys_and_end(args)?;
+    let count = pop_count(options)?;
+    let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(Failure::SYNTAX)?;
     for key in keys {
         if store.part::<SortedSet>(key)?.is_some() {
-            let taken = take(store, key, count, is(end, "max"));
-            out.array(2);
-            out.bulk(key_at(key));
-            out.array(taken.len());
-            for (member, score) in &taken {
-                out.array(2);
-                out.bulk(member);
-                out.double(*score);
-            }
-            return Ok(());
+            return reply(out, (key_at(key), take(store, key, count, is_last)));
         }
     }
-    out.null_array();
-    Ok(())
+    reply(out, NullArray)
 }
 
 /// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
@@ -372,17 +310,13 @@ pub(crate) fn blocking_pop(
     is_last: bool,
     out: &mut dyn Output,
 ) -> Result {
-    first_with_elements(args, out, |key, out| {
+    for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
-        let taken = take(store, key, 1, is_last).pop();
-        if let Some((member, score)) = &taken {
-            out.array(3);
-            out.bulk(key_at(key));
-            out.bulk(member);
-            out.double(*score);
+        if let Some((member, score)) = take(store, key, 1, is_last).pop() {
+            return reply(out, (key_at(key), member, score));
         }
-        Ok(taken.is_some())
-    })
+    }
+    reply(out, NullArray)
 }
 
 /// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`.

@@ -69,9 +69,9 @@ impl SortedSet {
         }
     }
 
-    /// Returns the number of members before the one with this score and name.
-    pub(crate) fn rank(&self, score: f64, member: &[u8]) -> usize {
-        self.count(is_before(score, member))
+    /// Returns the number of members before one, if it has a score.
+    pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
+        Some(self.count(is_before(self.score(member)?, member)))
     }
 
     /// Returns the number of members for which `is_before` is true. They must come before all others.

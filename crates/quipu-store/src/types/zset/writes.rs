@@ -31,6 +31,9 @@ pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[
 
 /// Removes members from a sorted set.
 pub(crate) fn remove_scores(store: &mut Store, key: &[u8], members: &[&[u8]]) {
+    if members.is_empty() {
+        return;
+    }
     free_members(store, key, members.iter().copied());
     let members = members.iter().map(|member| Bytes::new(member)).collect();
     store.change(&part(key, ScoreChange::Remove(members)));

@@ -2,11 +2,10 @@
 
 use serde_bytes::Bytes;
 
-use super::whole_sum;
+use super::{total_after, whole_sum};
 use crate::format::IDS;
 use crate::keyspace::Object;
-use crate::number::Number;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::change::{Change, Target};
 use crate::types::counter::ids::{Digest, IdChange};
@@ -23,8 +22,7 @@ pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         store.refresh(key);
         count_once(store, key, id, by);
     }
-    out.integer(sum);
-    Ok(())
+    reply(out, sum)
 }
 
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
@@ -58,11 +56,7 @@ fn counted(store: &Store, key: &[u8], id: &Digest) -> Option<i64> {
 
 /// Adds to a counter, and remembers the id; the caller has checked that the id is new and that the sum fits.
 pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
-    let at = Target::key(key);
-    store.fold(at);
-    let own = store.keys.content(key).and_then(|content| content.own_increments(&at, store.me()));
-    let total =
-        own.map_or(Number::ZERO, |increments| increments.total).plus(&by.into()).fitted(store.format());
+    let total = total_after(store, Target::key(key), &by.into());
     let change = AnyChange::Ids(IdChange { id, total, by });
     store.change(&Change::Part { key: Bytes::new(key), change });
 }

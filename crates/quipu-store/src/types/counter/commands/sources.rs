@@ -4,7 +4,7 @@
 //! whichever site its consumer runs.
 
 use crate::number::parse_integer;
-use crate::protocol::{Arguments, Failure, Output, Result, bulk_or_null, is};
+use crate::protocol::{Arguments, Failure, Null, OK, Output, Result, is, reply};
 use crate::store::Store;
 use crate::types::string::writes::claim;
 
@@ -17,22 +17,17 @@ pub(crate) fn from(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
     let last = known.as_deref().map_or(Ok((0, 0)), place)?;
     let (position, previous) = match args[1..] {
-        [] => {
-            bulk_or_null(known.as_deref(), out);
-            return Ok(());
-        }
+        [] => return reply(out, known),
         [position] => (position, last),
         [position, after, previous] if is(after, "after") => (position, place(previous)?),
         _ => return Err(Failure::MISUSE),
     };
     if place(position)? <= last || previous != last {
-        out.null();
-    } else {
-        store.refresh(args[0]);
-        claim(store, args[0], position, false);
-        out.status("OK");
+        return reply(out, Null);
     }
-    Ok(())
+    store.refresh(args[0]);
+    claim(store, args[0], position, false);
+    reply(out, OK)
 }
 
 fn place(text: &[u8]) -> Result<Place> {

@@ -8,10 +8,9 @@ use std::ops::Range;
 
 use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
-use crate::types::hash::Fields;
-use crate::types::hash::commands::increment_field;
+use crate::types::hash::commands::{increment_field, pairs};
 
 /// The length of a new window in seconds, unless a command says something else.
 const SECONDS: i64 = 3600;
@@ -96,8 +95,7 @@ fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let sum = window.sum(now.saturating_sub(options.length()));
     // An event that comes too late belongs to no window.
     if options.at + options.length() <= now {
-        out.integer(sum);
-        return Ok(());
+        return reply(out, sum);
     }
     let begin = options.at - options.at % options.width();
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
@@ -111,8 +109,7 @@ fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     if is_new {
         begin_bucket(store, key, &window, begin, &options);
     }
-    out.integer(sum);
-    Ok(())
+    reply(out, sum)
 }
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
@@ -131,8 +128,7 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 fn count(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (window, now) = (Window::read(store, args[0])?, store.now());
     let options = Options::parse(&args[1..], now, &window)?;
-    out.integer(window.sum(now.saturating_sub(options.length())));
-    Ok(())
+    reply(out, window.sum(now.saturating_sub(options.length())))
 }
 
 /// The content of a window.
@@ -148,9 +144,7 @@ impl Window {
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
         let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
         let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
-        for (name, value) in
-            store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations))
-        {
+        for (name, value) in pairs(store, key)? {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
             match (begin, parse_integer(&value)) {
                 (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),

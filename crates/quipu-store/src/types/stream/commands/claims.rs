@@ -3,8 +3,8 @@
 use serde_bytes::Bytes;
 
 use super::groups::{find_group, progress_with};
-use super::{end, id, write_entry};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is};
+use super::{end, id};
+use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, integer, saturating};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{GroupChange, Progress};
@@ -13,6 +13,9 @@ use crate::types::stream::writes::change_group;
 
 /// Pending entries that `XAUTOCLAIM` looks at for each one that it may take.
 const LOOKS: usize = 10;
+
+/// Maximum `COUNT` of `XAUTOCLAIM`, as in Redis.
+const MAX_COUNT: u64 = i64::MAX.cast_unsigned() / 16;
 
 /// The entries that a consumer takes over, and those that were removed from the stream.
 #[derive(Default)]
@@ -23,34 +26,35 @@ struct Claimed {
 }
 
 impl Claimed {
-    /// Replies with the taken entries, and makes the changes.
-    fn finish(
-        self,
-        store: &mut Store,
-        (key, name, birth): (&[u8], &[u8], u64),
-        (consumer, time): (&[u8], u64),
-        (only_ids, progress): (bool, Option<Progress>),
-        out: &mut dyn Output,
-    ) -> Result {
-        let Self { taken, removed } = self;
-        let stream = store.part::<Stream>(key)?;
-        out.array(taken.len());
-        for (id, _) in &taken {
+    /// Writes the taken entries, or only their ids.
+    fn write(&self, stream: &Stream, only_ids: bool, out: &mut dyn Output) {
+        out.array(self.taken.len());
+        for (id, _) in &self.taken {
             if only_ids {
-                out.bulk(id.to_string().as_bytes());
-            } else if let Some(entry) = stream.and_then(|stream| stream.range(*id, *id).next()) {
-                write_entry(&entry, out);
+                id.write_to(out);
+            } else {
+                stream.range(*id, *id).next().write_to(out);
             }
         }
-        if !removed.is_empty() {
-            change_group(store, key, name, 0, GroupChange::Acknowledge(removed));
+    }
+
+    /// Makes the changes. `args` begins with the key, the group and the consumer.
+    fn apply(
+        self,
+        store: &mut Store,
+        args: Arguments<'_>,
+        birth: u64,
+        time: u64,
+        progress: Option<Progress>,
+    ) {
+        if !self.removed.is_empty() {
+            change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(self.removed));
         }
-        if !taken.is_empty() || progress.is_some() {
-            let consumer = Bytes::new(consumer);
-            let change = GroupChange::Take { consumer, time, entries: taken, progress };
-            change_group(store, key, name, birth, change);
+        if !self.taken.is_empty() || progress.is_some() {
+            let take =
+                GroupChange::Take { consumer: Bytes::new(args[2]), time, entries: self.taken, progress };
+            change_group(store, args[0], args[1], birth, take);
         }
-        Ok(())
     }
 }
 
@@ -71,48 +75,34 @@ struct Options {
 }
 
 impl Options {
-    fn parse(mut args: Arguments<'_>, now: i64) -> Result<Self> {
-        let mut options = Self::default();
-        let number = |text: &[u8], option: &str| {
-            integer(text)
-                .map_err(|_| Failure::from(format!("ERR Invalid {option} option argument for XCLAIM")))
+    fn parse(args: Arguments<'_>, now: i64) -> Result<Self> {
+        let number = |text, option: &str| {
+            integer(text).map_err(|_| format!("ERR Invalid {option} option argument for XCLAIM"))
         };
-        loop {
-            args = match args {
-                [] => return Ok(options),
-                [option, rest @ ..] if is(option, "force") => {
-                    options.forces = true;
-                    rest
+        let mut parsed = Self::default();
+        let mut options = OptionParser(args);
+        while let Some(option) = options.0.first() {
+            match () {
+                () if options.flag("force") => parsed.forces = true,
+                () if options.flag("justid") => parsed.only_ids = true,
+                () if let Some(time) = options.value("idle") => {
+                    parsed.time = Some(now.saturating_sub(number(time, "IDLE")?))
                 }
-                [option, rest @ ..] if is(option, "justid") => {
-                    options.only_ids = true;
-                    rest
+                () if let Some(time) = options.value("time") => parsed.time = Some(number(time, "TIME")?),
+                () if let Some(count) = options.value("retrycount") => {
+                    parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok()
                 }
-                [option, time, rest @ ..] if is(option, "idle") => {
-                    options.time = Some(now.saturating_sub(number(time, "IDLE")?));
-                    rest
-                }
-                [option, time, rest @ ..] if is(option, "time") => {
-                    options.time = Some(number(time, "TIME")?);
-                    rest
-                }
-                [option, count, rest @ ..] if is(option, "retrycount") => {
-                    options.count = u64::try_from(number(count, "RETRYCOUNT")?).ok();
-                    rest
-                }
-                [option, last, rest @ ..] if is(option, "lastid") => {
-                    options.last = id(last, 0)?;
-                    rest
-                }
-                [option, ..] => return Err(Failure::unknown_option("XCLAIM", option)),
-            };
+                () if let Some(last) = options.value("lastid") => parsed.last = id(last, 0)?,
+                () => return Err(Failure::unknown_option("XCLAIM", option)),
+            }
         }
+        Ok(parsed)
     }
 }
 
 /// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [key, name, _, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
     let (idle, now) = (least_idle(idle, "XCLAIM")?, store.now());
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
@@ -136,38 +126,27 @@ pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         Progress { last: options.last, ..progress_with(store, stream, group, &new) }
     });
     let time = options.time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
-    let birth = group.birth;
-    claimed.finish(
-        store,
-        (key, name, birth),
-        (consumer, time.unwrap_or(now)),
-        (options.only_ids, progress),
-        out,
-    )
+    claimed.write(stream, options.only_ids, out);
+    claimed.apply(store, args, group.birth, time.unwrap_or(now), progress);
+    Ok(())
 }
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [key, name, _, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
     let (idle, first, now) = (least_idle(idle, "XAUTOCLAIM")?, end(first, false)?, store.now());
-    let (mut count, mut only_ids, mut options) = (100, false, options);
-    while let [option, rest @ ..] = options {
-        options = match rest {
-            [number, rest @ ..] if is(option, "count") => {
-                let number = integer(number).unwrap_or(0);
-                let max = i64::MAX / 16;
-                count = usize::try_from(number).ok().filter(|_| (1..=max).contains(&number)).unwrap_or(0);
-                if count == 0 {
-                    return Err(Failure::new("ERR COUNT must be > 0"));
-                }
-                rest
-            }
-            rest if is(option, "justid") => {
-                only_ids = true;
-                rest
-            }
-            _ => return Err(Failure::SYNTAX),
-        };
+    let mut count = 100;
+    let mut only_ids = false;
+    let mut options = OptionParser(options);
+    while options.has_more() {
+        if options.flag("justid") {
+            only_ids = true;
+            continue;
+        }
+        count = saturating(options.value("count").ok_or(Failure::SYNTAX)?).unwrap_or(0);
+        if !(1..=MAX_COUNT).contains(&(count as u64)) {
+            return Err(Failure::new("ERR COUNT must be > 0"));
+        }
     }
     let (stream, group) = find_group(store, key, name, "")?;
     let (mut claimed, mut looks) = (Claimed::default(), count.saturating_mul(LOOKS));
@@ -185,13 +164,10 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
         }
     };
     drop(pending);
-    let (birth, removed) = (group.birth, claimed.removed.clone());
     out.array(3);
-    out.bulk(next.to_string().as_bytes());
-    claimed.finish(store, (key, name, birth), (consumer, now), (only_ids, None), out)?;
-    out.array(removed.len());
-    for id in removed {
-        out.bulk(id.to_string().as_bytes());
-    }
+    next.write_to(out);
+    claimed.write(stream, only_ids, out);
+    claimed.removed.write_to(out);
+    claimed.apply(store, args, group.birth, now, None);
     Ok(())
 }

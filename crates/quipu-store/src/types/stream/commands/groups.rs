@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 
 use super::reading::Reading;
-use super::{end, id, write_entry};
-use crate::causal::Dot;
+use super::{distinct_ids, end, id};
+use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
 use crate::format::STREAMS;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::protocol::{
+    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply,
+    saturating, unlimited,
+};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{Group, GroupChange, Progress};
@@ -48,26 +52,15 @@ pub(super) fn progress_with(store: &Store, stream: &Stream, group: &Group, new: 
     let ids: Vec<Id> = new.iter().map(|(id, _)| *id).collect();
     Progress {
         turn: group.turn,
-        numbers: numbers
-            .into_iter()
-            .map(|(incarnation, number)| (store.incarnations.id(incarnation), number))
-            .collect(),
+        numbers: with_ids(store, numbers),
         last: ids.iter().copied().max().unwrap_or_default(),
         read: stream.read_with(group, &ids),
     }
 }
 
-/// Gives entries to a consumer, each with the number of its deliveries.
-fn give(
-    store: &mut Store,
-    key: &[u8],
-    (group, birth): (&[u8], u64),
-    (consumer, time): (&[u8], u64),
-    entries: Vec<(Id, u64)>,
-    progress: Option<Progress>,
-) {
-    let consumer = Bytes::new(consumer);
-    change_group(store, key, group, birth, GroupChange::Take { consumer, time, entries, progress });
+/// Replaces the indexes of incarnations by their ids, which all sites share.
+fn with_ids(store: &Store, numbers: BTreeMap<Incarnation, u64>) -> Vec<(ReplicaId, u64)> {
+    numbers.into_iter().map(|(incarnation, number)| (store.incarnations.id(incarnation), number)).collect()
 }
 
 pub(crate) fn text(name: &[u8]) -> String {
@@ -81,8 +74,7 @@ pub(crate) fn destroy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     if is_there {
         change_group(store, args[0], args[1], 0, GroupChange::End);
     }
-    out.integer(i64::from(is_there));
-    Ok(())
+    reply(out, is_there)
 }
 
 /// `XGROUP CREATECONSUMER key group consumer`.
@@ -90,10 +82,11 @@ pub(crate) fn create_consumer(store: &mut Store, args: Arguments<'_>, out: &mut 
     let group = existing(store, args)?;
     let is_new = !group.has_consumer(args[2]);
     if is_new {
-        give(store, args[0], (args[1], group.birth), (args[2], store.now()), Vec::new(), None);
+        let consumer = Bytes::new(args[2]);
+        let take = GroupChange::Take { consumer, time: store.now(), entries: Vec::new(), progress: None };
+        change_group(store, args[0], args[1], group.birth, take);
     }
-    out.integer(i64::from(is_new));
-    Ok(())
+    reply(out, is_new)
 }
 
 /// `XGROUP DELCONSUMER key group consumer`.
@@ -103,8 +96,7 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Arguments<'_>, out: &mut 
     if group.has_consumer(args[2]) {
         change_group(store, args[0], args[1], 0, GroupChange::Leave(Bytes::new(args[2])));
     }
-    integer_of(pending, out);
-    Ok(())
+    reply(out, pending)
 }
 
 /// Returns the group that a subcommand needs.
@@ -118,26 +110,22 @@ pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> Failure {
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
-fn options(mut args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
-    let (mut makes_stream, mut read) = (false, None);
-    loop {
-        args = match args {
-            [] => return Ok((makes_stream, read)),
-            [option, rest @ ..] if creates && is(option, "mkstream") => {
-                makes_stream = true;
-                rest
-            }
-            [option, number, rest @ ..] if is(option, "entriesread") => {
-                let number = integer(number)?;
-                if number < -1 {
-                    return Err(Failure::new("ERR value for ENTRIESREAD must be positive or -1"));
-                }
-                read = u64::try_from(number).ok();
-                rest
-            }
-            _ => return Err(Failure::wrong_subcommand("XGROUP", name)),
+fn options(args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
+    let mut makes_stream = false;
+    let mut read = None;
+    let mut options = OptionParser(args);
+    while options.has_more() {
+        if creates && options.flag("mkstream") {
+            makes_stream = true;
+            continue;
+        }
+        let number = options.value("entriesread").ok_or_else(|| Failure::wrong_subcommand("XGROUP", name))?;
+        read = match integer(number)? {
+            ..-1 => return Err(Failure::new("ERR value for ENTRIESREAD must be positive or -1")),
+            number => u64::try_from(number).ok(),
         };
     }
+    Ok((makes_stream, read))
 }
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
@@ -158,8 +146,7 @@ pub(crate) fn create(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         set_last_id(store, key, Id::MIN, None, None);
     }
     begin(store, key, (name, new_birth(store)), place, (0, read));
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
@@ -173,8 +160,7 @@ pub(crate) fn set_place(store: &mut Store, args: Arguments<'_>, out: &mut dyn Ou
         text => place(store.part::<Stream>(args[0])?, text)?,
     };
     begin(store, args[0], (args[1], birth), place, (turn, read));
-    out.status("OK");
-    Ok(())
+    reply(out, OK)
 }
 
 /// Returns the id after which a group begins, or `None` after everything that is there.
@@ -204,11 +190,7 @@ fn begin(
         (Some(id), Some(stream)) if !is_new => stream.numbers_before(id),
         _ => BTreeMap::new(),
     };
-    let numbers = numbers
-        .into_iter()
-        .map(|(incarnation, number)| (store.incarnations.id(incarnation), number))
-        .collect();
-    let progress = Progress { turn, numbers, last, read };
+    let progress = Progress { turn, numbers: with_ids(store, numbers), last, read };
     let first = place.filter(|id| stream.is_some_and(|stream| *id > stream.last_id())).unwrap_or_default();
     change_group(store, key, name, birth, GroupChange::Begin { is_new, first, progress });
 }
@@ -226,7 +208,7 @@ enum Found {
 pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let reading = Reading::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
-    let max = if reading.count == 0 { usize::MAX } else { reading.count };
+    let max = unlimited(reading.count);
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
@@ -244,8 +226,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
         found.push((*key, Found::Known(id(after, 0)?)));
     }
     if found.is_empty() {
-        out.null_array();
-        return Ok(());
+        return reply(out, NullArray);
     }
     out.streams(found.len());
     for (key, found) in found {
@@ -272,10 +253,7 @@ fn hand_out(
     let (entries, progress) = match found {
         Found::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
-            out.array(new.len());
-            for (id, _) in &new {
-                write_at(stream, *id, out);
-            }
+            write_entries(stream, &new, out);
             let progress = progress_with(store, stream, group, &new);
             let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
@@ -283,69 +261,56 @@ fn hand_out(
         Found::Known(after) => {
             let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
             let known: Vec<_> = known.take(max).map(|pending| (pending.id, pending.count)).collect();
-            out.array(known.len());
-            for (id, _) in &known {
-                write_at(stream, *id, out);
-            }
+            write_entries(stream, &known, out);
             let left = known.into_iter().filter(|(id, _)| stream.has_entry(*id));
             (left.map(|(id, count)| (id, count + 1)).collect::<Vec<_>>(), None)
         }
     };
     if progress.is_some() || !entries.is_empty() || !group.has_consumer(consumer) {
-        let birth = group.birth;
-        give(store, key, (name, birth), (consumer, store.now()), entries, progress);
+        let take = GroupChange::Take { consumer: Bytes::new(consumer), time: store.now(), entries, progress };
+        change_group(store, key, name, group.birth, take);
     }
     Ok(())
 }
 
-/// Writes the entry with an id, or a null in place of its content if it was removed.
-fn write_at(stream: &Stream, id: Id, out: &mut dyn Output) {
-    if let Some(entry) = stream.range(id, id).next() {
-        return write_entry(&entry, out);
+/// Writes the entries with some ids. One that was removed has a null in place of its content.
+fn write_entries<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
+    out.array(ids.len());
+    for (id, _) in ids {
+        match stream.range(*id, *id).next() {
+            Some(entry) => entry.write_to(out),
+            None => (id, NullArray).write_to(out),
+        }
     }
-    out.array(2);
-    out.bulk(id.to_string().as_bytes());
-    out.null_array();
 }
 
 /// `XACK key group id [id ...]`.
 pub(crate) fn xack(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let group = store.part::<Stream>(args[0])?.and_then(|stream| stream.group(args[1]));
-    let Some(group) = group else {
-        out.integer(0);
-        return Ok(());
-    };
-    let mut ids = args[2..].iter().map(|text| id(text, 0)).collect::<Result<Vec<Id>>>()?;
-    ids.sort_unstable();
-    ids.dedup();
+    let Some(group) = group else { return reply(out, 0_i64) };
+    let mut ids = distinct_ids(&args[2..])?;
     ids.retain(|id| group.pending.at(*id).is_some());
-    integer_of(ids.len(), out);
-    if !ids.is_empty() {
+    let count = ids.len();
+    if count > 0 {
         change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(ids));
     }
-    Ok(())
+    reply(out, count)
 }
 
 /// `XPENDING key group [[IDLE time] start end count [consumer]]`.
 pub(crate) fn xpending(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, name, mut range) = (args[0], args[1], &args[2..]);
-    if range.is_empty() {
-        let (_, group) = find_group(store, key, name, "")?;
-        summarize(group, out);
-        return Ok(());
+    let (key, name) = (args[0], args[1]);
+    let mut options = OptionParser(&args[2..]);
+    if !options.has_more() {
+        return summarize(find_group(store, key, name, "")?.1, out);
     }
-    let mut idle = 0;
-    if let [option, time, rest @ ..] = range
-        && is(option, "idle")
-    {
-        (idle, range) = (u64::try_from(integer(time)?).unwrap_or(0), rest);
-    }
-    let (first, last, count, consumer) = match range {
+    let idle = options.value("idle").map_or(Ok(0), saturating)? as u64;
+    let (first, last, count, consumer) = match options.0 {
         [first, last, count] => (first, last, count, None),
         [first, last, count, consumer] => (first, last, count, Some(*consumer)),
         _ => return Err(Failure::SYNTAX),
     };
-    let count = usize::try_from(integer(count)?).unwrap_or(0);
+    let count = saturating(count)?;
     let (first, last) = (end(first, false)?, end(last, true)?);
     let (_, group) = find_group(store, key, name, "")?;
     let now = store.now();
@@ -355,33 +320,14 @@ pub(crate) fn xpending(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     };
     let pending = pending.take_while(|pending| pending.id <= last);
     let pending = pending.filter(|pending| now.saturating_sub(pending.time) >= idle);
-    let pending: Vec<Pending<'_>> = pending.take(count).collect();
-    out.array(pending.len());
-    for pending in pending {
-        out.array(4);
-        out.bulk(pending.id.to_string().as_bytes());
-        out.bulk(pending.consumer);
-        out.integer(now.saturating_sub(pending.time).cast_signed());
-        out.integer(pending.count.cast_signed());
-    }
-    Ok(())
+    let rows = pending.map(|one| (one.id, one.consumer, now.saturating_sub(one.time), one.count));
+    reply(out, rows.take(count).collect::<Vec<_>>())
 }
 
 /// Replies with the number of pending entries, their ends, and the number of each consumer.
-fn summarize(group: &Group, out: &mut dyn Output) {
-    out.array(4);
-    integer_of(group.pending.len(), out);
-    let Some((first, last)) = group.pending.ends() else {
-        out.null();
-        out.null();
-        return out.null_array();
-    };
-    out.bulk(first.to_string().as_bytes());
-    out.bulk(last.to_string().as_bytes());
-    out.array(group.pending.counts().len());
-    for (consumer, count) in group.pending.counts() {
-        out.array(2);
-        out.bulk(consumer);
-        out.bulk(count.to_string().as_bytes());
-    }
+fn summarize(group: &Group, out: &mut dyn Output) -> Result {
+    let len = group.pending.len();
+    let Some((first, last)) = group.pending.ends() else { return reply(out, (len, Null, Null, NullArray)) };
+    let counts = group.pending.counts().map(|(consumer, count)| (consumer, count.to_string()));
+    reply(out, (len, first, last, counts.collect::<Vec<_>>()))
 }

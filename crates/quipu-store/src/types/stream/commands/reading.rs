@@ -1,8 +1,11 @@
 //! `XREAD`. It returns entries in the order in which they arrived here.
 
-use super::{INVALID_ID, id, write_entries};
+use super::{INVALID_ID, id};
 use crate::database::key_at;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is, milliseconds};
+use crate::protocol::{
+    Arguments, Failure, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
+    unlimited,
+};
 use crate::store::Store;
 use crate::types::StreamEntry;
 use crate::types::stream::Stream;
@@ -14,7 +17,11 @@ const MAX_ENTRIES: usize = 1000;
 /// The byte between an id and the number of an arrival, in the place of an id. Clients do not write it.
 pub(crate) const SEPARATOR: char = '\0';
 
+const UNBALANCED: Failure =
+    Failure::new("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+
 /// The arguments of `XREAD` or `XREADGROUP`.
+#[derive(Default)]
 pub(crate) struct Reading<'a> {
     /// The names of the group and the consumer.
     pub(crate) group: Option<(&'a [u8], &'a [u8])>,
@@ -28,45 +35,30 @@ pub(crate) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    pub(crate) fn parse(mut args: Arguments<'a>, of_group: bool) -> Result<Self> {
-        let mut reading =
-            Self { group: None, count: 0, block: None, acknowledges: false, keys: &[], ids: &[] };
-        loop {
-            args = match args {
-                [option, time, rest @ ..] if is(option, "block") => {
-                    milliseconds(time)?;
-                    reading.block = Some(time);
-                    rest
-                }
-                [option, count, rest @ ..] if is(option, "count") => {
-                    reading.count = usize::try_from(integer(count)?).unwrap_or(0);
-                    rest
-                }
-                [option, streams @ ..] if is(option, "streams") && !streams.is_empty() => {
-                    if streams.len() % 2 == 1 {
-                        return Err(Failure::new(
-                            "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
-                        ));
-                    }
-                    (reading.keys, reading.ids) = streams.split_at(streams.len() / 2);
-                    break;
-                }
-                [option, group, consumer, rest @ ..] if is(option, "group") => {
-                    if !of_group {
-                        return Err(only_for_groups("GROUP"));
-                    }
-                    reading.group = Some((group, consumer));
-                    rest
-                }
-                [option, rest @ ..] if is(option, "noack") => {
-                    if !of_group {
-                        return Err(only_for_groups("NOACK"));
-                    }
-                    reading.acknowledges = true;
-                    rest
-                }
-                _ => return Err(Failure::SYNTAX),
-            };
+    pub(crate) fn parse(args: Arguments<'a>, of_group: bool) -> Result<Self> {
+        let needs_group = |option| if of_group { Ok(()) } else { Err(only_for_groups(option)) };
+        let mut reading = Self::default();
+        let mut options = OptionParser(args);
+        while !options.flag("streams") {
+            if let Some(time) = options.value("block") {
+                milliseconds(time)?;
+                reading.block = Some(time);
+            } else if let Some(count) = options.value("count") {
+                reading.count = saturating(count)?;
+            } else if let Some([group, consumer]) = options.values("group", 2) {
+                needs_group("GROUP")?;
+                reading.group = Some((group, consumer));
+            } else if options.flag("noack") {
+                needs_group("NOACK")?;
+                reading.acknowledges = true;
+            } else {
+                return Err(Failure::SYNTAX);
+            }
+        }
+        match options.0.len() {
+            0 => return Err(Failure::SYNTAX),
+            count if count % 2 == 1 => return Err(UNBALANCED),
+            count => (reading.keys, reading.ids) = options.0.split_at(count / 2),
         }
         if of_group && reading.group.is_none() {
             return Err(Failure::new("ERR Missing GROUP option for XREADGROUP"));
@@ -107,11 +99,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
 pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let reading = Reading::parse(args, false)?;
     let has_waited = args.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
-    let max = match reading.count {
-        0 if has_waited => MAX_ENTRIES,
-        0 => usize::MAX,
-        count => count,
-    };
+    let max = if has_waited && reading.count == 0 { MAX_ENTRIES } else { unlimited(reading.count) };
     let entries = |key: &[u8], is_last: bool, place| {
         let last = if is_last { last_entry(store, key) } else { None };
         let stream = store.part::<Stream>(key).ok().flatten().filter(|_| last.is_none()).into_iter();
@@ -125,8 +113,7 @@ pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         }
     }
     if found.is_empty() {
-        out.null_array();
-        return Ok(());
+        return reply(out, NullArray);
     }
     out.streams(found.len());
     // A stream can be named many times, so only the entries of one are held at a time.
@@ -136,7 +123,7 @@ pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         }
         out.stream();
         out.bulk(key_at(key));
-        write_entries(&entries(key, is_last, place).take(max).collect::<Vec<_>>(), out);
+        entries(key, is_last, place).take(max).collect::<Vec<_>>().write_to(out);
     }
     Ok(())
 }

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::ordered;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::protocol::{Arguments, Failure, Output, Result, choice, integer, is, reply};
 use crate::store::Store;
 use crate::types::Kind;
 use crate::types::string::bits::has;
@@ -18,10 +19,11 @@ const SEARCHED: usize = 4096;
 /// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
 
+const BAD_OFFSET: Failure = Failure::new("ERR bit offset is not an integer or out of range");
+
 /// Parses the position of a bit.
 fn position(text: &[u8]) -> Result<u32> {
-    let position = integer(text).ok().and_then(|at| u32::try_from(at).ok());
-    position.ok_or(Failure::new("ERR bit offset is not an integer or out of range"))
+    integer(text).ok().and_then(|at| u32::try_from(at).ok()).ok_or(BAD_OFFSET)
 }
 
 /// Returns a bit of a string, and the length of the string in bytes.
@@ -44,14 +46,12 @@ pub(crate) fn setbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     store.require(BITS, "bitmaps")?;
     let (old, length) = bit_of(store, args[0], at)?;
     set_bit(store, args[0], at, is_one, (old, length));
-    out.integer(old.into());
-    Ok(())
+    reply(out, old)
 }
 
 pub(crate) fn getbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let at = position(args[1])?;
-    out.integer(bit_of(store, args[0], at)?.0.into());
-    Ok(())
+    reply(out, bit_of(store, args[0], at)?.0)
 }
 
 /// Returns the bits between two ends, which count from the end of the string if they are negative. A unit is a byte or a bit.
@@ -62,18 +62,12 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<
         [unit] if is(unit, "bit") => 1,
         _ => return Err(Failure::SYNTAX),
     };
-    let total = i64::try_from(length * 8 / width).unwrap_or(i64::MAX);
-    let place = |at: i64| if at < 0 { (at + total).max(0) } else { at };
-    let (start, end) = (place(start).min(total), place(end).saturating_add(1).min(total));
-    let bits = |at: i64| usize::try_from(at).unwrap_or(0) * width;
-    Ok(bits(start)..bits(end).max(bits(start)))
+    let units = string_range(length * 8 / width, start, end);
+    Ok(units.start * width..units.end * width)
 }
 
 pub(crate) fn bitcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let Some(string) = string_text(store, args[0])? else {
-        out.integer(0);
-        return Ok(());
-    };
+    let Some(string) = string_text(store, args[0])? else { return reply(out, 0_i64) };
     let bits = match &args[1..] {
         [] => 0..8 * string.len(),
         [start, end, unit @ ..] if unit.len() <= 1 => {
@@ -92,8 +86,7 @@ pub(crate) fn bitcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     let before = bytes.first().map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
     let after = bytes.last().filter(|_| bits.end % 8 > 0);
     let after = after.map_or(0, |byte| (byte & 0xff >> (bits.end % 8)).count_ones());
-    out.integer((all - u64::from(before + after)).cast_signed());
-    Ok(())
+    reply(out, all - u64::from(before + after))
 }
 
 pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -102,10 +95,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         1 => true,
         _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
     };
-    let Some(string) = string_text(store, args[0])? else {
-        out.integer(if is_one { -1 } else { 0 });
-        return Ok(());
-    };
+    let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
     let (bits, has_end) = match &args[2..] {
         [] => (0..8 * string.len(), false),
         [start] => (range([integer(start)?, -1], &[], string.len())?, false),
@@ -124,8 +114,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     });
     // The string goes on with zeros, unless the client has named its end.
     let found = found.or_else(|| (!is_one && !has_end && !bits.is_empty()).then_some(bits.end));
-    out.integer(found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1));
-    Ok(())
+    reply(out, found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1))
 }
 
 /// Returns the first bit of a range that has this value.
@@ -154,8 +143,7 @@ pub(crate) fn bitop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     } else if store.get(target).is_some() {
         store.clear(target);
     }
-    integer_of(result.len(), out);
-    Ok(())
+    reply(out, result.len())
 }
 
 /// Returns the result of an operation on several strings. Short ones go on with zeros.
@@ -223,9 +211,7 @@ impl Field {
         ))?;
         let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
         let from = integer(text).ok().and_then(|at| usize::try_from(at.checked_mul(factor)?).ok());
-        let from = from
-            .filter(|from| from / 8 < LONGEST)
-            .ok_or(Failure::new("ERR bit offset is not an integer or out of range"))?;
+        let from = from.filter(|from| from / 8 < LONGEST).ok_or(BAD_OFFSET)?;
         let action = match args.get(2) {
             None => Action::Get,
             Some(value) if is(name, "set") => Action::Set(integer(value)?),
@@ -285,12 +271,8 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
             [_, _, ..] if is(name, "get") => 2,
             [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
             [kind, ..] if is(name, "overflow") => {
-                overflow = match () {
-                    () if is(kind, "wrap") => Overflow::Wrap,
-                    () if is(kind, "sat") => Overflow::Saturate,
-                    () if is(kind, "fail") => Overflow::Fail,
-                    () => return Err(Failure::new("ERR Invalid OVERFLOW type specified")),
-                };
+                let kinds = [("wrap", Overflow::Wrap), ("sat", Overflow::Saturate), ("fail", Overflow::Fail)];
+                overflow = choice(kind, &kinds).ok_or(Failure::new("ERR Invalid OVERFLOW type specified"))?;
                 args = &rest[1..];
                 continue;
             }
@@ -313,14 +295,7 @@ pub(crate) fn bitfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
         ordered::sort_by_key(near, |(index, _)| *index);
         run_fields(store, args[0], near, &mut replies)?;
     }
-    out.array(replies.len());
-    for reply in replies {
-        match reply {
-            Some(number) => out.integer(number),
-            None => out.null(),
-        }
-    }
-    Ok(())
+    reply(out, replies)
 }
 
 /// Runs operations on numbers that are near each other. Each comes with the index of its reply.

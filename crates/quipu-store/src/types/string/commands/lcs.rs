@@ -1,6 +1,6 @@
 //! `LCS`: the longest text whose bytes are in two strings, in the same order.
 
-use crate::protocol::{Arguments, Failure, Output, Result, integer, integer_of, is};
+use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, saturating, write_fields};
 use crate::store::Store;
 use crate::types::string::value::LONGEST;
 
@@ -18,19 +18,14 @@ pub(crate) fn lcs(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
     };
     let [one, other] = [string(args[0])?, string(args[1])?].map(Option::unwrap_or_default);
     let (mut only_length, mut with_matches, mut with_lengths, mut least) = (false, false, false, 0);
-    let mut options = &args[2..];
-    while let Some((option, mut rest)) = options.split_first() {
+    let mut options = OptionParser(&args[2..]);
+    while options.has_more() {
         match () {
-            () if is(option, "len") => only_length = true,
-            () if is(option, "idx") => with_matches = true,
-            () if is(option, "withmatchlen") => with_lengths = true,
-            () if is(option, "minmatchlen") && !rest.is_empty() => {
-                least = usize::try_from(integer(rest[0])?).unwrap_or(0);
-                rest = &rest[1..];
-            }
-            () => return Err(Failure::SYNTAX),
+            () if options.flag("len") => only_length = true,
+            () if options.flag("idx") => with_matches = true,
+            () if options.flag("withmatchlen") => with_lengths = true,
+            () => least = saturating(options.value("minmatchlen").ok_or(Failure::SYNTAX)?)?,
         }
-        options = rest;
     }
     if only_length && with_matches {
         return Err(Failure::new("ERR If you want both the length and indexes, please just use IDX."));
@@ -45,7 +40,7 @@ pub(crate) fn lcs(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
         common.matches.retain(|(_, length)| *length >= least);
         common.write_matches(with_lengths, out);
     } else if only_length {
-        integer_of(common.text.len(), out);
+        common.text.len().write_to(out);
     } else {
         out.bulk(&common.text);
     }
@@ -96,16 +91,11 @@ impl Common {
         out.array(self.matches.len());
         for (places, length) in &self.matches {
             out.array(2 + usize::from(with_lengths));
-            for place in places {
-                out.array(2);
-                integer_of(*place, out);
-                integer_of(place + length - 1, out);
-            }
+            places.iter().for_each(|place| (place, place + length - 1).write_to(out));
             if with_lengths {
-                integer_of(*length, out);
+                length.write_to(out);
             }
         }
-        out.bulk(b"len");
-        integer_of(self.text.len(), out);
+        write_fields(out, &[("len", &self.text.len())]);
     }
 }

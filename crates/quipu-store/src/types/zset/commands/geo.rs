@@ -3,7 +3,7 @@
 mod area;
 
 use super::{keep_scores, zadd};
-use crate::protocol::{Arguments, Failure, Output, Result, float, integer, is};
+use crate::protocol::{Arguments, Failure, Output, Result, ToReply, choice, float, is, saturating};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
 use area::{Place, Shape};
@@ -66,10 +66,7 @@ pub(crate) fn geohash(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
-        match place_of(set, member) {
-            Some(place) => out.bulk(&place.name()),
-            None => out.null(),
-        }
+        place_of(set, member).map(|place| place.name().to_vec()).write_to(out);
     }
     Ok(())
 }
@@ -77,8 +74,7 @@ pub(crate) fn geohash(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 /// Returns a unit of length in metres.
 fn unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
-    let found = units.into_iter().find(|(name, _)| is(arg, name));
-    found.map(|(_, unit)| unit).ok_or(Failure::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
+    choice(arg, &units).ok_or(Failure::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
 }
 
 /// Writes a distance with four decimal places.
@@ -111,7 +107,7 @@ pub(crate) enum Form {
     RadiusByMember,
     /// `GEOSEARCH`: options say everything.
     Search,
-    /// `GEOSEARCHSTORE`: the same after the key for the result.
+    /// `GEOSEARCHSTORE`: the key for the result comes first, and options say everything else.
     SearchStore,
 }
 
@@ -236,7 +232,7 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "asc") => self.order = Some(false),
             () if is(option, "desc") => self.order = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
-                let count = usize::try_from(integer(rest[0])?).ok().filter(|count| *count > 0);
+                let count = Some(saturating(rest[0])?).filter(|count| *count > 0);
                 self.count = Some(count.ok_or(Failure::new("ERR COUNT must be > 0"))?);
                 return Ok(1);
             }

@@ -1,12 +1,11 @@
 //! Ranges of sorted sets: by rank, score or name. Changes name the members, because ranks and scores differ between sites.
 
-use std::ops::{Bound, Range};
+use std::ops::Range;
 
-use super::keep_scores;
-use crate::protocol::{Arguments, Failure, Output, Result, float, integer, integer_of, is};
+use super::{keep_scores, owned, remove};
+use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, float, index_range, integer, reply};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
-use crate::types::zset::writes::remove_scores;
 
 /// The order by which a range is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,14 +18,18 @@ pub(crate) enum By {
 /// The ends of a range.
 enum Ends<'a> {
     Ranks(i64, i64),
-    SortedSet(Bound<f64>, Bound<f64>),
-    Names(Name<'a>, Name<'a>),
+    Scores(ScoreBound, ScoreBound),
+    Names(NameBound<'a>, NameBound<'a>),
 }
 
+/// One end of a range of scores, and whether the range excludes it.
+type ScoreBound = (f64, bool);
+
 /// One end of a range of names.
-enum Name<'a> {
+enum NameBound<'a> {
     First,
-    At(Bound<&'a [u8]>),
+    Included(&'a [u8]),
+    Excluded(&'a [u8]),
     Last,
 }
 
@@ -36,7 +39,7 @@ impl<'a> Ends<'a> {
             By::Rank => Self::Ranks(integer(from)?, integer(until)?),
             By::Score => {
                 let parse = |text| score(text).ok_or(Failure::new("ERR min or max is not a float"));
-                Self::SortedSet(parse(from)?, parse(until)?)
+                Self::Scores(parse(from)?, parse(until)?)
             }
             By::Name => {
                 let parse =
@@ -49,26 +52,14 @@ impl<'a> Ends<'a> {
     /// Returns the ranks of the members in the range. With `is_reversed`, ranks count from the last member.
     fn ranks(&self, set: &SortedSet, is_reversed: bool) -> Range<usize> {
         let (from, until) = match self {
-            Self::Ranks(from, until) => {
-                let len = i64::try_from(set.len()).unwrap_or(i64::MAX);
-                let place = |rank: i64| if rank < 0 { (rank + len).max(-1) } else { rank.min(len) };
-                let (from, until) = (place(*from).max(0), (place(*until) + 1).min(len));
-                let (from, until) = if is_reversed { (len - until, len - from) } else { (from, until) };
-                (usize::try_from(from).unwrap_or(0), usize::try_from(until).unwrap_or(0))
+            Self::Ranks(first, last) => {
+                let Range { start, end } = index_range(set.len(), *first, *last);
+                if is_reversed { (set.len() - end, set.len() - start) } else { (start, end) }
             }
-            Self::SortedSet(from, until) => {
-                let from = set.count(|_, score| match from {
-                    Bound::Excluded(from) => score <= *from,
-                    Bound::Included(from) => score < *from,
-                    Bound::Unbounded => false,
-                });
-                let until = set.count(|_, score| match until {
-                    Bound::Excluded(until) => score < *until,
-                    Bound::Included(until) => score <= *until,
-                    Bound::Unbounded => true,
-                });
-                (from, until)
-            }
+            Self::Scores((min, excludes_min), (max, excludes_max)) => (
+                set.count(|_, score| if *excludes_min { score <= *min } else { score < *min }),
+                set.count(|_, score| if *excludes_max { score < *max } else { score <= *max }),
+            ),
             Self::Names(from, until) => (
                 set.count(|name, _| from.is_after(name, false)),
                 set.count(|name, _| until.is_after(name, true)),
@@ -78,33 +69,30 @@ impl<'a> Ends<'a> {
     }
 }
 
-impl Name<'_> {
-    /// Returns true if a name comes before this end, or is at an end that includes it and `counts_end` is set.
+impl NameBound<'_> {
+    /// Returns true if a name comes before the range, or, for the range's last end, is not after it.
     fn is_after(&self, name: &[u8], is_last: bool) -> bool {
-        match self {
+        match *self {
             Self::First => false,
             Self::Last => true,
-            Self::At(Bound::Included(end)) if is_last => name <= *end,
-            Self::At(Bound::Excluded(end)) if !is_last => name <= *end,
-            Self::At(Bound::Included(end) | Bound::Excluded(end)) => name < *end,
-            Self::At(Bound::Unbounded) => is_last,
+            Self::Included(end) => name < end || is_last && name == end,
+            Self::Excluded(end) => name < end || !is_last && name == end,
         }
     }
 }
 
-fn score(text: &[u8]) -> Option<Bound<f64>> {
+fn score(text: &[u8]) -> Option<ScoreBound> {
     let (number, is_excluded) = text.strip_prefix(b"(").map_or((text, false), |number| (number, true));
     // Redis reads an empty text as 0.
-    let number = if number.is_empty() { 0.0 } else { float(number)? };
-    Some(if is_excluded { Bound::Excluded(number) } else { Bound::Included(number) })
+    Some((if number.is_empty() { 0.0 } else { float(number)? }, is_excluded))
 }
 
-fn name(text: &[u8]) -> Option<Name<'_>> {
+fn name(text: &[u8]) -> Option<NameBound<'_>> {
     match text {
-        b"-" => Some(Name::First),
-        b"+" => Some(Name::Last),
-        [b'[', name @ ..] => Some(Name::At(Bound::Included(name))),
-        [b'(', name @ ..] => Some(Name::At(Bound::Excluded(name))),
+        b"-" => Some(NameBound::First),
+        b"+" => Some(NameBound::Last),
+        [b'[', name @ ..] => Some(NameBound::Included(name)),
+        [b'(', name @ ..] => Some(NameBound::Excluded(name)),
         _ => None,
     }
 }
@@ -119,23 +107,21 @@ struct Query<'a> {
 
 impl<'a> Query<'a> {
     /// Parses the ends and the options. `form` is what the name of the command says: the order, and whether it is reversed.
-    fn parse(args: &[&'a [u8]], form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
+    fn parse(args: Arguments<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
         let (mut limit, mut with_scores) = ((0, -1), false);
-        let mut options = &args[2..];
-        while let Some((option, mut rest)) = options.split_first() {
+        let mut options = OptionParser(&args[2..]);
+        while options.has_more() {
             match () {
-                () if is(option, "withscores") && !is_stored => with_scores = true,
-                () if is(option, "limit") && rest.len() >= 2 => {
-                    limit = (integer(rest[0])?, integer(rest[1])?);
-                    rest = &rest[2..];
+                () if !is_stored && options.flag("withscores") => with_scores = true,
+                () if let Some([offset, count]) = options.values("limit", 2) => {
+                    limit = (integer(offset)?, integer(count)?)
                 }
-                () if is(option, "rev") && form.is_none() && !is_reversed => is_reversed = true,
-                () if is(option, "bylex") && form.is_none() && by == By::Rank => by = By::Name,
-                () if is(option, "byscore") && form.is_none() && by == By::Rank => by = By::Score,
+                () if form.is_none() && !is_reversed && options.flag("rev") => is_reversed = true,
+                () if form.is_none() && by == By::Rank && options.flag("bylex") => by = By::Name,
+                () if form.is_none() && by == By::Rank && options.flag("byscore") => by = By::Score,
                 () => return Err(Failure::SYNTAX),
             }
-            options = rest;
         }
         if limit.1 != -1 && by == By::Rank {
             return Err(Failure::new(
@@ -207,26 +193,20 @@ pub(crate) fn range(
 pub(crate) fn zrangestore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&args[2..], None, true)?;
     let members = store.part::<SortedSet>(args[1])?.map_or_else(Vec::new, |set| query.members(set));
-    let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    keep_scores(store, args[0], &members, out)
+    keep_scores(store, args[0], &owned(members), out)
 }
 
 /// Replies with the number of members in a range.
 pub(crate) fn count_range(store: &Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
-    integer_of(store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()), out);
-    Ok(())
+    reply(out, store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()))
 }
 
 /// Removes the members in a range.
 pub(crate) fn remove_range(store: &mut Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
-    let members: Vec<Vec<u8>> = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| {
-        set.range(ends.ranks(set, false)).map(|(member, _)| member.to_vec()).collect()
-    });
-    if !members.is_empty() {
-        remove_scores(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
-    }
-    integer_of(members.len(), out);
-    Ok(())
+    let set = store.part::<SortedSet>(args[0])?;
+    let members = owned(set.into_iter().flat_map(|set| set.range(ends.ranks(set, false))));
+    remove(store, args[0], &members);
+    reply(out, members.len())
 }

@@ -5,10 +5,12 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::keep_scores;
 use super::ranges::write_members;
+use super::{keep_scores, owned};
 use crate::ordered;
-use crate::protocol::{Arguments, Failure, Output, Result, float, integer, integer_of, is};
+use crate::protocol::{
+    Arguments, Failure, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
+};
 use crate::store::Store;
 use crate::types::Kind;
 use crate::types::set::Members;
@@ -65,7 +67,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// The options of these commands.
+/// The options of `ZUNION`, `ZINTER`, `ZDIFF` and their relatives.
 struct Options {
     weights: Vec<f64>,
     combine: fn(f64, f64) -> f64,
@@ -73,48 +75,37 @@ struct Options {
     limit: usize,
 }
 
+/// The use of a result.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Reply,
+    Store,
+    Count,
+}
+
 impl Options {
-    /// Parses the arguments after `keys` keys. `is_stored` says that the result is, and `is_counted` that only its length is
-    /// wanted.
-    fn parse(
-        mut args: &[&[u8]],
-        keys: usize,
-        operation: Operation,
-        (is_stored, is_counted): (bool, bool),
-    ) -> Result<Self> {
-        let mut options = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
-        let has_scores = operation != Operation::Difference && !is_counted;
-        while let Some((option, rest)) = args.split_first() {
-            let used = match () {
-                () if has_scores && rest.len() >= keys && is(option, "weights") => {
-                    let weight =
-                        |text: &&[u8]| float(text).ok_or(Failure::new("ERR weight value is not a float"));
-                    options.weights = rest[..keys].iter().map(weight).collect::<Result<_>>()?;
-                    keys
-                }
-                () if has_scores && !rest.is_empty() && is(option, "aggregate") => {
-                    options.combine = match () {
-                        () if is(rest[0], "sum") => sum,
-                        () if is(rest[0], "min") => f64::min,
-                        () if is(rest[0], "max") => f64::max,
-                        () => return Err(Failure::SYNTAX),
-                    };
-                    1
-                }
-                () if !is_stored && !is_counted && is(option, "withscores") => {
-                    options.with_scores = true;
-                    0
-                }
-                () if is_counted && !rest.is_empty() && is(option, "limit") => {
-                    let limit = integer(rest[0]).ok().and_then(|limit| usize::try_from(limit).ok());
-                    options.limit = limit.ok_or(Failure::new("ERR LIMIT can't be negative"))?;
-                    1
-                }
-                () => return Err(Failure::SYNTAX),
-            };
-            args = &rest[used..];
+    /// Parses the arguments after `keys` keys.
+    fn parse(args: Arguments<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
+        let mut parsed = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
+        let has_scores = operation != Operation::Difference && purpose != Purpose::Count;
+        let mut options = OptionParser(args);
+        while options.has_more() {
+            if has_scores && let Some(weights) = options.values("weights", keys) {
+                let weight =
+                    |text: &&[u8]| float(text).ok_or(Failure::new("ERR weight value is not a float"));
+                parsed.weights = weights.iter().map(weight).collect::<Result<_>>()?;
+            } else if has_scores && let Some(name) = options.value("aggregate") {
+                let functions = [("sum", sum as _), ("min", f64::min as _), ("max", f64::max as _)];
+                parsed.combine = choice(name, &functions).ok_or(Failure::SYNTAX)?;
+            } else if purpose == Purpose::Reply && options.flag("withscores") {
+                parsed.with_scores = true;
+            } else {
+                let limit =
+                    options.value("limit").filter(|_| purpose == Purpose::Count).ok_or(Failure::SYNTAX)?;
+                parsed.limit = at_least(0, limit, "ERR LIMIT can't be negative")?;
+            }
         }
-        Ok(options)
+        Ok(parsed)
     }
 }
 
@@ -136,7 +127,7 @@ fn combine<'a>(
     command: &str,
     args: &[&[u8]],
     operation: Operation,
-    form: (bool, bool),
+    purpose: Purpose,
 ) -> Result<(Combined<'a>, Options)> {
     let count = integer(args[0])?;
     if count < 1 {
@@ -145,7 +136,7 @@ fn combine<'a>(
     let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
     let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
-    let options = Options::parse(rest, keys.len(), operation, form)?;
+    let options = Options::parse(rest, keys.len(), operation, purpose)?;
     let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
     if operation != Operation::Difference {
         // The smallest first, as in Redis: the order of additions can change the last digit.
@@ -159,10 +150,8 @@ fn combine<'a>(
     match operation {
         Operation::Union => {
             for (member, score) in sources.iter().copied().flat_map(weighted) {
-                scores
-                    .entry(member)
-                    .and_modify(|known| *known = (options.combine)(*known, score))
-                    .or_insert(score);
+                let entry = scores.entry(member);
+                entry.and_modify(|known| *known = (options.combine)(*known, score)).or_insert(score);
             }
         }
         Operation::Intersection => {
@@ -172,7 +161,7 @@ fn combine<'a>(
                 let score = more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
             });
-            scores.extend(common.take(if options.limit == 0 { usize::MAX } else { options.limit }));
+            scores.extend(common.take(unlimited(options.limit)));
         }
         Operation::Difference => {
             // Each key costs time in proportion to its own size at most.
@@ -203,7 +192,7 @@ pub(crate) fn answer(
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
-    let (members, options) = combine(store, command, args, operation, (false, false))?;
+    let (members, options) = combine(store, command, args, operation, Purpose::Reply)?;
     write_members(members.into_iter(), options.with_scores, out);
     Ok(())
 }
@@ -215,13 +204,11 @@ pub(crate) fn keep(
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
-    let (members, _) = combine(store, command, &args[1..], operation, (true, false))?;
-    let members: Vec<_> = members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect();
-    keep_scores(store, args[0], &members, out)
+    let (members, _) = combine(store, command, &args[1..], operation, Purpose::Store)?;
+    keep_scores(store, args[0], &owned(members), out)
 }
 
 pub(crate) fn zintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (members, _) = combine(store, "zintercard", args, Operation::Intersection, (false, true))?;
-    integer_of(members.len(), out);
-    Ok(())
+    let (members, _) = combine(store, "zintercard", args, Operation::Intersection, Purpose::Count)?;
+    reply(out, members.len())
 }

@@ -1,0 +1,85 @@
+//! Values of Rust as replies. A command ends with [`reply`].
+
+use std::borrow::Cow;
+
+use super::failure::Result;
+use super::output::Output;
+
+/// A value that can be written as a reply. Slices and tuples are arrays, `None` is a null, and a `bool` is 0 or 1.
+pub(crate) trait ToReply {
+    fn write_to(&self, out: &mut dyn Output);
+}
+
+/// Writes the reply of a command that has succeeded.
+#[inline]
+#[expect(clippy::unnecessary_wraps, reason = "a command returns this")]
+pub(crate) fn reply(out: &mut dyn Output, value: impl ToReply) -> Result {
+    value.write_to(out);
+    Ok(())
+}
+
+/// Writes a map with fixed names.
+pub(crate) fn write_map(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
+    out.map(fields.len());
+    write_fields(out, fields);
+}
+
+/// Writes some fields of a map that has begun.
+pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]) {
+    for (name, value) in fields {
+        name.write_to(out);
+        value.write_to(out);
+    }
+}
+
+/// A short text that is no byte string.
+pub(crate) struct Status(pub(crate) &'static str);
+
+pub(crate) const OK: Status = Status("OK");
+
+/// A null in place of a value.
+pub(crate) struct Null;
+
+/// A null in place of an array.
+pub(crate) struct NullArray;
+
+/// Implements [`ToReply`] for each row: the type parameters in brackets, the type, and the statement that writes a value.
+macro_rules! to_reply {
+    ($([$($parameters:tt)*] $type:ty, |$value:pat_param, $out:ident| $write:expr;)*) => {
+        $(impl<$($parameters)*> ToReply for $type {
+            #[inline]
+            fn write_to(&self, $out: &mut dyn Output) {
+                let $value = self;
+                $write;
+            }
+        })*
+    };
+}
+
+to_reply! {
+    [] Status, |Status(text), out| out.status(text);
+    [] Null, |_, out| out.null();
+    [] NullArray, |_, out| out.null_array();
+    [] bool, |value, out| out.integer((*value).into());
+    [] i64, |value, out| out.integer(*value);
+    [] u64, |value, out| out.integer(value.cast_signed());
+    [] usize, |value, out| out.integer(i64::try_from(*value).unwrap_or(i64::MAX));
+    [] f64, |value, out| out.double(*value);
+    [] [u8], |bytes, out| out.bulk(bytes);
+    [] Cow<'_, [u8]>, |bytes, out| out.bulk(bytes);
+    [] Vec<u8>, |bytes, out| out.bulk(bytes);
+    [] str, |text, out| out.bulk(text.as_bytes());
+    [] String, |text, out| out.bulk(text.as_bytes());
+    [T: ToReply + ?Sized] &T, |value, out| T::write_to(value, out);
+    [T: ToReply] Option<T>, |value, out| if let Some(value) = value { value.write_to(out) } else { out.null() };
+    [T: ToReply] Vec<T>, |items, out| items[..].write_to(out);
+    [T: ToReply] [T], |items, out| {
+        out.array(items.len());
+        items.iter().for_each(|item| item.write_to(out));
+    };
+    [A: ToReply, B: ToReply] (A, B), |(a, b), out| [a as &dyn ToReply, b].write_to(out);
+    [A: ToReply, B: ToReply, C: ToReply] (A, B, C), |(a, b, c), out| [a as &dyn ToReply, b, c].write_to(out);
+    [A: ToReply, B: ToReply, C: ToReply, D: ToReply] (A, B, C, D), |(a, b, c, d), out| {
+        [a as &dyn ToReply, b, c, d].write_to(out);
+    };
+}
