@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::Message;
+use quipu_site::{Message, Site};
 use tokio::sync::Notify;
 
 use crate::clock::steady;
@@ -105,11 +105,12 @@ impl Links {
     }
 
     /// Forgets the subscribers at unlinked sites that are no longer members.
-    pub(crate) fn retain_members(&mut self, is_member: &mut dyn FnMut(NodeName) -> bool) {
-        self.ended
-            .iter_mut()
-            .filter(|(name, _)| !is_member(**name))
-            .for_each(|(_, ended)| ended.forget_subscribers());
+    pub(crate) fn retain_members(&mut self, site: &Site) {
+        if !self.ended.is_empty() {
+            let members = site.members();
+            let gone = self.ended.iter_mut().filter(|(name, _)| !members.contains_key(name.as_str()));
+            gone.for_each(|(_, ended)| ended.forget_subscribers());
+        }
     }
 
     /// Returns the memory of the messages to and from other sites, in bytes.

@@ -350,8 +350,8 @@ impl Link {
         Ok((bytes, next))
     }
 
-    /// Notes that the socket has accepted the batch, except for its last `unwritten` bytes.
-    pub(crate) fn note_written(&mut self, unwritten: usize) {
+    /// Notes that the socket has accepted the batch, except for its last `unwritten` bytes. Returns true if that can change the backpressure.
+    pub(crate) fn note_written(&mut self, unwritten: usize) -> bool {
         if unwritten == 0 {
             self.writing = 0;
         }
@@ -359,6 +359,7 @@ impl Link {
             // Earlier releases acknowledge nothing, so the socket does.
             self.acknowledge(self.window.sent() - unwritten as u64);
         }
+        !self.has_signals
     }
 
     fn acknowledge(&mut self, received: u64) {

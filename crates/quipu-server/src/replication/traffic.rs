@@ -59,10 +59,9 @@ pub(crate) async fn write_all(
                 written => batch.written += written,
             }
             shard.with(|shard, global| {
-                if let Some(link) = shard.links.get_mut(name) {
-                    link.note_written(batch.rest().len());
+                if shard.links.get_mut(name).is_some_and(|link| link.note_written(batch.rest().len())) {
+                    shard.update_congestion(global);
                 }
-                shard.update_congestion(global);
             })?;
         }
         *batch = WriteBatch::default();

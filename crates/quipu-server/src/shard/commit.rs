@@ -232,7 +232,7 @@ impl Shard {
             return;
         }
         if !self.site.is_loading() {
-            self.links.retain_members(&mut |name| self.site.members().contains_key(name.as_str()));
+            self.links.retain_members(&self.site);
             self.is_current |= self.site.known_to_shared_log().is_some();
         }
         self.free_lazily();
