@@ -86,6 +86,14 @@ impl Logger {
         }
     }
 
+    pub(crate) fn warn(&self, text: impl Into<String>) {
+        self.log(Level::Warning, text);
+    }
+
+    pub(crate) fn notice(&self, text: impl Into<String>) {
+        self.log(Level::Notice, text);
+    }
+
     /// Reports a problem, or that there is none, unless this is the latest state of the link to this site or address.
     pub(crate) fn link_state(&mut self, place: &str, state: &str) {
         if !self.is(place, state) {

@@ -142,7 +142,7 @@ fn is_throttled(
     } else {
         may_publish(store, command, args)
     };
-    session.client.is_throttled.set(must_wait);
+    session.is_throttled.set(must_wait);
     must_wait
 }
 

@@ -59,7 +59,7 @@ impl Session {
             && shard.requests.remove(number).is_some()
         {
             self.asked = None;
-            self.client.decided.set(Some((shard.range(), shard.wal.end())));
+            self.decided = Some((shard.range(), shard.wal.end()));
         }
         self.abandon(server);
         self.check_shard(server);

@@ -71,17 +71,17 @@ pub(crate) async fn serve(
     let acceptor = server.borrow().certificates.acceptor();
     let opened = tokio::select! {
         opened = open(socket, acceptor, is_encrypted) => opened,
-        () = client.killed.notified() => Err(io::ErrorKind::ConnectionAborted.into()),
+        () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
     };
     let (mut reader, writer) = opened.inspect_err(|_| server.borrow_mut().global.clients.remove(&client))?;
     let mut session = Session::new(&server.borrow(), &client);
-    let outgoing = Rc::new(Outgoing::new(writer, session.outbox.clone()));
+    let outgoing = Rc::new(Outgoing::new(writer, &session.client));
     let end = tokio::select! {
         end = isolate(converse(&server, &mut session, &mut reader, &outgoing)) => end.unwrap_or_else(|| {
             server.borrow_mut().report_panic(&client);
             Ok(ConnectionEnd::Left)
         }),
-        () = client.killed.notified() => Ok(ConnectionEnd::Left),
+        () = client.killed() => Ok(ConnectionEnd::Left),
     };
     if server.borrow().global.pause.is_closing() && matches!(end, Ok(ConnectionEnd::Left)) {
         Box::pin(flush(&mut session, &mut reader, &outgoing)).await;
@@ -136,7 +136,7 @@ async fn converse(
 ) -> io::Result<ConnectionEnd> {
     let (mut input, mut needed) = (Vec::with_capacity(INPUT_BEGIN), 1);
     loop {
-        session.client.idle_seconds.set(Some(0));
+        session.client.set_idle(true);
         let message = tokio::select! {
             read = read(reader, &mut input, needed, &session.client) => if read? == 0 {
                 // The client may still read.
@@ -148,7 +148,7 @@ async fn converse(
             message = session.messages.recv() => message,
         };
         finish(session, reader, outgoing, &mut input).await?;
-        session.client.idle_seconds.set(None);
+        session.client.set_idle(false);
         if let Some(message) = message {
             session.out.set_limit(session.client.reply_limit(server.borrow().global.config.max_memory));
             session.deliver(&message);
@@ -158,7 +158,7 @@ async fn converse(
                 session.deliver(&message);
             }
             if session.out.is_full() {
-                session.client.is_over_output_limit.set(true);
+                session.client.buffers.set_over_output_limit(true);
                 return Ok(ConnectionEnd::Left);
             }
             outgoing.take(&mut session.out.bytes);
@@ -203,7 +203,7 @@ pub(crate) async fn turn(
             session.out.set_limit(outgoing.room(session.client.reply_limit(server.global.config.max_memory)));
             let (executed, stop) = execute(&mut server, session, &input[done..]);
             done += executed;
-            server.global.stats.input += executed as u64;
+            server.global.counters.input += executed as u64;
             reply(&mut server, session, outgoing);
             stop
         };
@@ -217,7 +217,7 @@ pub(crate) async fn turn(
         }
         match stop {
             _ if session.out.is_full() => {
-                session.client.is_over_output_limit.set(true);
+                session.client.buffers.set_over_output_limit(true);
                 return Ok(None);
             }
             Stop::Incomplete(more) => return Ok(Some(more)),
@@ -240,7 +240,7 @@ pub(crate) async fn turn(
                 let is_backlogged = |session: &Session| session.shard(&server.borrow()).backlog.is_on();
                 let was_backlogged = is_backlogged(session);
                 finish(session, reader, outgoing, input).await?;
-                if session.client.is_throttled.take() {
+                if session.is_throttled.take() {
                     wait_for_room(server).await;
                 } else if !was_backlogged || is_backlogged(session) {
                     hold(server, session, reader, input).await?;
@@ -251,10 +251,10 @@ pub(crate) async fn turn(
                 finish(session, reader, outgoing, input).await?;
                 let shard = &ShardHandle::new(server, session.range());
                 wait(shard, &session.client, &wait_for, millis, reader, input).await?;
-                let block = session.client.block.take();
+                let block = session.client.set_block(Block::None);
                 if shard.get().is_ok_and(|mut shard| wait_for.has_late_answer(&mut shard)) {
                     wait(shard, &session.client, &wait_for, LATE, reader, input).await?;
-                    session.client.block.take();
+                    session.client.set_block(Block::None);
                 }
                 let file = answer(&mut server.borrow_mut(), session, &wait_for, block);
                 if let Some(file) = file {
@@ -270,7 +270,7 @@ pub(crate) async fn turn(
 fn set_time(server: &mut Server, session: &Session) {
     let (shard, global) = session.shard_mut(server);
     shard.set_time(global);
-    session.client.heard.set(shard.site.store.now());
+    session.client.note_input(shard.site.store.now());
 }
 
 /// Replies after a wait. Returns a file that must follow.
@@ -288,7 +288,7 @@ fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block:
     };
     if session.out.bytes.get(start) == Some(&b'-') {
         server.command_stats.note_error(&session.out.bytes[start..]);
-        if let Some(command) = commands::find(&[session.client.command.get().as_bytes()]) {
+        if let Some(command) = commands::find(&[session.client.command().as_bytes()]) {
             server.command_stats.fail(command);
         }
     }
@@ -321,7 +321,7 @@ async fn send_file(
 fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
     let has_replies = !session.out.bytes.is_empty();
     if has_replies {
-        server.global.stats.output += session.out.bytes.len() as u64;
+        server.global.counters.output += session.out.bytes.len() as u64;
         outgoing.take(&mut session.out.bytes);
         outgoing.hold();
     }
@@ -337,7 +337,8 @@ fn reply(server: &mut Server, session: &mut Session, outgoing: &Rc<Outgoing>) {
             shard.request_commit();
         }
         if has_replies {
-            shard.hold_replies(&server.global.config, outgoing, wrote);
+            let decided = session.decided.take_if(|(of, _)| *of == range).map_or(0, |(_, end)| end);
+            shard.hold_replies(&server.global.config, outgoing, wrote, decided);
         }
     }
     if has_replies {
@@ -408,7 +409,7 @@ async fn wait(
     let needs_progress = !matches!(wait_for, WaitFor::Element(_));
     let is_over = || {
         shard.with(|shard, global| wait_for.is_reached(shard, global)).unwrap_or(true)
-            || matches!(client.block.get(), Block::TimedOut | Block::Failed)
+            || matches!(client.block(), Block::TimedOut | Block::Failed)
     };
     let over = async {
         while !is_over() {
@@ -416,7 +417,7 @@ async fn wait(
             tokio::select! {
                 _ = confirmed.changed(), if needs_progress => {},
                 _ = progress.changed(), if needs_progress => {},
-                () = client.unblocked.notified() => {},
+                () = client.woken() => {},
             }
         }
     };
@@ -427,7 +428,7 @@ async fn wait(
         }
     };
     if wait_for.can_time_out() {
-        client.block.set(Block::Waits);
+        client.set_block(Block::Waits);
     }
     tokio::select! {
         biased;

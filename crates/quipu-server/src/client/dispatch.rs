@@ -17,7 +17,7 @@ impl Session {
         if args.is_empty() {
             return After::Go;
         }
-        server.global.stats.commands += 1;
+        server.global.counters.commands += 1;
         let Some(command) = self.find(args) else {
             self.transaction.spoil();
             // The store writes the error for unknown commands.
@@ -107,7 +107,7 @@ impl Session {
         if !command.writes {
             command.count_lookups(&mut shard.site.store, database, &args[1..]);
         }
-        shard.site.store.keys.set_no_touch(self.client.is_no_touch.get());
+        shard.site.store.keys.set_no_touch(self.client.profile.is_no_touch.get());
         shard.run(global, database, command, args, &mut self.out);
         shard.site.store.keys.set_no_touch(false);
         if command.writes {
@@ -156,7 +156,7 @@ impl Session {
                 took,
                 now,
                 &self.client.address,
-                &self.client.name.borrow(),
+                &self.client.profile.name.borrow(),
                 args,
                 command.secrets_from(args),
             );

@@ -111,7 +111,7 @@ impl Session {
     ) -> Task {
         // The home checks the commands of scripts against the user's permissions, and against the range.
         let is_limited = server.acl.is_on() || server.ranges.is_some();
-        let user = if is_limited { self.client.user.borrow().clone() } else { String::new() };
+        let user = if is_limited { self.client.user().clone() } else { String::new() };
         Task { key: key.into(), database: self.database, commands, watched, user }
     }
 

@@ -54,7 +54,7 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
         shard.make_room(global);
         read_ahead(&input[at..], session.is_authorized, &mut commands);
         if commands.is_empty() {
-            session.client.input.set(input.len() - at);
+            session.client.set_pending_input(input.len() - at);
             let (length, result) = execute_other(server, session, &input[at..]);
             if let Err(stop) = result {
                 return (at + stop.taken(length), stop);
@@ -67,7 +67,7 @@ pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a
             session.store(server).keys.find_cells(names);
         }
         for (index, (args, length)) in commands.iter().enumerate() {
-            session.client.input.set(input.len() - at);
+            session.client.set_pending_input(input.len() - at);
             if !server.shards.has_several() {
                 session.store(server).keys.expect_cell(index);
             }
@@ -132,7 +132,7 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result<(), Stop> {
-    if session.client.waiting.get() > 0 {
+    if session.client.buffers.has_messages() {
         session.deliver_waiting();
     }
     if server.shards.has_several() {

@@ -101,7 +101,7 @@ impl Caller for ScriptClient<'_> {
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
         let command = commands::find(args)?;
         let Server { acl, global, .. } = &*self.server;
-        let is_allowed = |client: &Rc<Client>| acl.users().allows(&client.user.borrow(), command, args);
+        let is_allowed = |client: &Rc<Client>| acl.users().allows(&client.user(), command, args);
         Some(!acl.is_on() || global.clients.get(self.id).is_some_and(is_allowed))
     }
 

@@ -1,5 +1,6 @@
 //! The session of one client: the state that Redis keeps for each connection.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_site::{Task, Wal};
@@ -12,8 +13,8 @@ use crate::client::wait_for::WaitFor;
 use crate::net::resp::Writer;
 use crate::pubsub::channels::Subscriptions;
 use crate::registry::buffers::Buffer;
+use crate::registry::client::Push;
 use crate::registry::client::{Client, ClientState};
-use crate::registry::push::{Outbox, Push};
 use crate::server::Server;
 use crate::shard::Shard;
 use crate::shard::global::Global;
@@ -67,8 +68,7 @@ pub(crate) struct Session {
     pub(crate) database: usize,
     pub(crate) transaction: Transaction,
     pub(crate) subscriptions: Subscriptions,
-    pub(crate) outbox: Outbox,
-    /// The messages that the outbox receives.
+    /// The messages to the client that are not replies.
     pub(crate) messages: UnboundedReceiver<Push>,
     pub(crate) after: After,
     pub(crate) silence: Silence,
@@ -80,6 +80,10 @@ pub(crate) struct Session {
     pub(crate) has_written: bool,
     /// The request to a home that the client waits for.
     pub(crate) asked: Option<(u64, Task)>,
+    /// The range and the end of its WAL when the latest result arrived, until the reply is handed over.
+    pub(super) decided: Option<(u16, u64)>,
+    /// True if the next command waits for room in a queue of published messages.
+    pub(super) is_throttled: Cell<bool>,
     /// True after `READONLY`: reading commands run here, even if their keys have a home.
     pub(crate) reads_here: bool,
     /// False for a client over HTTP, which gets only replies.
@@ -97,7 +101,6 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(server: &Server, client: &Rc<Client>) -> Self {
-        let (outbox, messages) = client.open_outbox();
         Self {
             client: Rc::clone(client),
             out: Writer::default(),
@@ -105,14 +108,15 @@ impl Session {
             database: 0,
             transaction: Transaction::default(),
             subscriptions: Subscriptions::default(),
-            outbox,
-            messages,
+            messages: client.open_queue(),
             after: After::Go,
             silence: Silence::None,
             has_messages: false,
             wrote: 0,
             has_written: false,
             asked: None,
+            decided: None,
+            is_throttled: Cell::new(false),
             reads_here: false,
             gets_messages: true,
             is_replica: false,
@@ -190,7 +194,7 @@ impl Session {
             return self.last;
         }
         let command = commands::find(args);
-        self.client.command.set(command.map_or("NULL", |command| command.name));
+        self.client.set_command(command.map_or("NULL", |command| command.name));
         // A command with subcommands may have another one next time.
         self.last =
             command.filter(|command| command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND));
@@ -272,13 +276,13 @@ impl Session {
             self.shard(server).request_commit();
         }
         server.set_tracking(&self.client, None);
-        self.client.name.take();
-        self.client.is_no_touch.set(false);
-        self.client.buffers.is_protected.set(false);
+        self.client.profile.name.take();
+        self.client.profile.is_no_touch.set(false);
+        self.client.buffers.set_protected(false);
         self.database = 0;
         self.silence = Silence::None;
         self.out.is_resp3 = false;
-        self.client.user.replace(DEFAULT.to_owned());
+        self.client.profile.user.replace(DEFAULT.to_owned());
         self.is_authorized = server.acl.users().is_open();
         self.show_state();
     }
@@ -306,7 +310,7 @@ impl Session {
             is_resp3: self.out.is_resp3,
             database: self.database,
         };
-        self.client.state.set(state);
+        self.client.set_state(state);
         self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
         self.client.buffers.set(Buffer::Subscriptions, self.subscriptions.bytes());
     }
@@ -315,7 +319,7 @@ impl Session {
     /// or called `RESET` would take a later message for a reply.
     #[inline]
     pub(crate) fn deliver_waiting(&mut self) {
-        while self.client.waiting.get() > 0
+        while self.client.buffers.has_messages()
             && let Ok(message) = self.messages.try_recv()
         {
             self.deliver(&message);
@@ -324,7 +328,7 @@ impl Session {
 
     /// Writes a message that is not a reply.
     pub(crate) fn deliver(&mut self, message: &Push) {
-        self.client.waiting.update(|waiting| waiting - message.size());
+        self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
             Push::Stale { keys, is_redirected } => self.deliver_stale(keys.as_deref(), *is_redirected),

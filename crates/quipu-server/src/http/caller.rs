@@ -108,7 +108,7 @@ pub(super) struct Caller {
 impl Caller {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
         let mut session = Session::new(&server.borrow(), client);
-        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), session.outbox.clone()));
+        let outgoing = Rc::new(Outgoing::new(WriteEnd::Memory(RefCell::default()), &session.client));
         session.gets_messages = false;
         Self { server, session, outgoing }
     }
@@ -140,7 +140,7 @@ impl Caller {
         let mut replies = self.outgoing.take_sent();
         if self.session.out.is_full() {
             // HTTP can report what RESP cannot, so the connection stays.
-            self.session.client.is_over_output_limit.set(false);
+            self.session.client.buffers.set_over_output_limit(false);
             self.session.out = Writer::default();
             self.session.out.is_resp3 = true;
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crate::registry::push::Push;
+use crate::registry::client::Push;
 use axum::body::{Body, Bytes};
 use axum::http::{Method, StatusCode};
 use hyper::body::Frame;
@@ -28,7 +28,7 @@ use super::leaderboards::entries;
 use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
-use crate::pubsub::tracking::{Mode, Scope};
+use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::buffers::Buffer;
 
 /// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
@@ -193,7 +193,7 @@ impl Watch {
         caller
             .server
             .borrow_mut()
-            .set_tracking(&caller.session.client, Some(Mode { scope, ..Mode::default() }));
+            .set_tracking(&caller.session.client, Some(TrackingMode { scope, ..TrackingMode::default() }));
         self.send(caller, &mut messages).await;
         caller.server.borrow_mut().set_tracking(&caller.session.client, None);
         caller.session.messages = messages;
@@ -207,7 +207,7 @@ impl Watch {
             tokio::select! {
                 biased;
                 Some(message) = messages.recv() => {
-                    caller.session.client.waiting.update(|bytes| bytes - message.size());
+                    caller.session.client.buffers.remove_message(message.size());
                     if !self.note(message, &mut waiting) {
                         return;
                     }

@@ -169,7 +169,7 @@ async fn serve(
     let has_panicked = tokio::select! {
         () = converse(reader, writer, limit, &respond) => false,
         done = isolate(caller.work(jobs)) => done.is_none(),
-        () = client.killed.notified() => false,
+        () = client.killed() => false,
     };
     if has_panicked {
         caller.server.borrow_mut().report_panic(&client);

@@ -79,12 +79,12 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     loop {
         requested.notified().await;
         // Other clients may have sent commands meanwhile. Their changes go into the same frame.
-        let first = shard.global().stats.commands;
+        let first = shard.global().counters.commands;
         let mut commands = first;
         let mut quiet = 0;
         for _ in 0..MAX_YIELDS {
             yield_now().await;
-            let before = std::mem::replace(&mut commands, shard.global().stats.commands);
+            let before = std::mem::replace(&mut commands, shard.global().counters.commands);
             quiet = if commands == before { quiet + 1 } else { 0 };
             if quiet == LOOKS || commands.saturating_sub(first) >= ENOUGH {
                 break;

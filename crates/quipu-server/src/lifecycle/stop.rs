@@ -112,7 +112,7 @@ async fn send_clients_away(server: &ServerHandle) -> bool {
     discovery::announce_now(server).await;
     let (begin, mut commands) = (clock::instant(), u64::MAX);
     while begin.elapsed() < LEAVING {
-        let now = server.borrow().global.stats.commands;
+        let now = server.borrow().global.counters.commands;
         if std::mem::replace(&mut commands, now) == now {
             break;
         }
@@ -172,7 +172,7 @@ async fn close_clients(server: &ServerHandle) {
         let server = server.borrow();
         let clients = server.global.clients.iter().filter(|client| client.id <= last);
         for client in clients.clone().filter(|client| client.buffers.get(Buffer::Output) == 0) {
-            client.killed.notify_one();
+            client.kill();
         }
         remaining = clients.count();
         remaining == 0 || server.shards.first().wal.disk().has_problem()

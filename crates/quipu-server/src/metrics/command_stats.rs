@@ -45,8 +45,8 @@ pub(crate) struct CommandStats {
 
 /// The calls of one command.
 pub(crate) struct Calls {
-    pub(crate) name: &'static str,
-    pub(crate) count: u64,
+    name: &'static str,
+    count: u64,
     /// The calls that were timed, and the time that they took in nanoseconds.
     timed: u64,
     nanos: u64,
@@ -154,6 +154,14 @@ impl Calls {
         Self { name, count: 0, timed: 0, nanos: 0, refused: 0, failed: 0, durations: [0; 256] }
     }
 
+    pub(crate) const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    pub(crate) const fn count(&self) -> u64 {
+        self.count
+    }
+
     /// Returns the time of all calls in microseconds, estimated from those that were timed.
     pub(crate) fn micros(&self) -> f64 {
         self.mean() * self.count as f64
@@ -213,7 +221,7 @@ impl Calls {
     }
 
     /// Returns the duration in microseconds within which a share of the timed calls ended.
-    pub(crate) fn duration(&self, share: f64) -> f64 {
+    fn duration(&self, share: f64) -> f64 {
         let all: u64 = self.durations.iter().map(|count| u64::from(*count)).sum();
         let mut left = share * all as f64;
         let last = self.durations.iter().position(|count| {

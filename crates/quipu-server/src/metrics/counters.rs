@@ -1,8 +1,8 @@
-//! Counts of everything that clients and sites send.
+//! The counters of the whole server.
 
-/// Counts for `INFO`.
+/// The counts since the start, or since `CONFIG RESETSTAT`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Stats {
+pub(crate) struct Counters {
     pub(crate) commands: u64,
     /// Commands that ended in a panic.
     pub(crate) panics: u64,
@@ -15,21 +15,32 @@ pub(crate) struct Stats {
     pub(crate) output: u64,
     /// The most memory that was used.
     pub(crate) peak: u64,
-    /// Commands, bytes of input and bytes of output in a second, from the latest measurement.
-    pub(crate) rates: [u64; 3],
-    /// The time of that measurement in milliseconds, and what was counted then.
+    pub(crate) rates: Rates,
+}
+
+/// The numbers of commands, bytes of input and bytes of output in a second.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Rates {
+    latest: [u64; 3],
+    /// The time of the latest measurement in milliseconds, and the counts at that time.
     measured: (u64, [u64; 3]),
 }
 
-impl Stats {
+impl Rates {
+    pub(crate) const fn latest(&self) -> [u64; 3] {
+        self.latest
+    }
+}
+
+impl Counters {
     /// Measures the rates, once a second. Returns true if it has done so.
     pub(crate) fn measure(&mut self, now: u64) -> bool {
-        let (since, before) = self.measured;
+        let (since, before) = self.rates.measured;
         let is_due = now >= since + 1000;
         if is_due {
             let counts = [self.commands, self.input, self.output];
-            self.rates = std::array::from_fn(|at| (counts[at] - before[at]) * 1000 / (now - since));
-            self.measured = (now, counts);
+            self.rates.latest = std::array::from_fn(|at| (counts[at] - before[at]) * 1000 / (now - since));
+            self.rates.measured = (now, counts);
         }
         is_due
     }

@@ -43,18 +43,26 @@ const EVENTS: [(&str, &str); 5] = [
 #[derive(Default)]
 pub(crate) struct Latency {
     /// 0 switches the monitor off.
-    pub(crate) threshold: u64,
+    threshold: u64,
     events: SmallMap<&'static str, LatencyEvent>,
 }
 
 /// The samples of one event: the time in seconds, and the longest duration within that second in milliseconds.
 #[derive(Default)]
 pub(crate) struct LatencyEvent {
-    pub(crate) samples: VecDeque<(u64, u64)>,
-    pub(crate) longest: u64,
+    samples: VecDeque<(u64, u64)>,
+    max: u64,
 }
 
 impl Latency {
+    pub(crate) const fn threshold(&self) -> u64 {
+        self.threshold
+    }
+
+    pub(crate) const fn set_threshold(&mut self, millis: u64) {
+        self.threshold = millis;
+    }
+
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
         self.threshold > 0
@@ -67,9 +75,9 @@ impl Latency {
             return;
         }
         let event = self.events.get_or_insert_with(event, LatencyEvent::default);
-        event.longest = event.longest.max(millis);
+        event.max = event.max.max(millis);
         match event.samples.back_mut() {
-            Some((second, longest)) if *second == now / 1000 => *longest = millis.max(*longest),
+            Some((second, max)) if *second == now / 1000 => *max = millis.max(*max),
             _ => event.samples.push_back((now / 1000, millis)),
         }
         if event.samples.len() > KEPT {
@@ -126,7 +134,7 @@ impl Latency {
                 text,
                 "{name}: {count} times, {} ms on average, {} ms at most. {advice}",
                 sum / count.max(1),
-                event.longest
+                event.max
             );
         }
         text
@@ -134,6 +142,15 @@ impl Latency {
 }
 
 impl LatencyEvent {
+    pub(crate) const fn samples(&self) -> &VecDeque<(u64, u64)> {
+        &self.samples
+    }
+
+    /// Returns the longest duration since the last reset, in milliseconds.
+    pub(crate) const fn max(&self) -> u64 {
+        self.max
+    }
+
     /// Draws the latest samples, with their age below. `now` is the time in seconds.
     pub(crate) fn graph(&self, name: &str, now: u64) -> Result<String, fmt::Error> {
         let samples: Vec<_> =
@@ -141,7 +158,7 @@ impl LatencyEvent {
         let durations = || samples.iter().map(|(_, millis)| *millis);
         let (low, high) = (durations().min().unwrap_or(0), durations().max().unwrap_or(0));
         let mut text = String::new();
-        writeln!(text, "{name} - high {high} ms, low {low} ms (all time high {} ms)", self.longest)?;
+        writeln!(text, "{name} - high {high} ms, low {low} ms (all time high {} ms)", self.max)?;
         writeln!(text, "{}", "-".repeat(COLUMNS))?;
         for row in (0..ROWS).rev() {
             let is_filled = |millis: u64| (millis - low) * (ROWS - 1) / (high - low).max(1) >= row;

@@ -14,12 +14,18 @@ const BYTES: usize = 128;
 const QUICK: i64 = 1000;
 
 /// The latest slow commands.
+#[derive(Default)]
 pub(crate) struct SlowLog {
-    /// The limit in microseconds. If it is negative, nothing is measured.
-    pub(crate) slower_than: i64,
-    pub(crate) longest: usize,
+    pub(crate) settings: SlowLogSettings,
     next: i64,
     entries: VecDeque<SlowEntry>,
+}
+
+/// The settings `slowlog-log-slower-than` and `slowlog-max-len`.
+pub(crate) struct SlowLogSettings {
+    /// The threshold in microseconds. If it is negative, nothing is measured.
+    pub(crate) slower_than: i64,
+    pub(crate) max_len: usize,
 }
 
 struct SlowEntry {
@@ -31,9 +37,9 @@ struct SlowEntry {
     client: Vec<u8>,
 }
 
-impl Default for SlowLog {
+impl Default for SlowLogSettings {
     fn default() -> Self {
-        Self { slower_than: 10_000, longest: 128, next: 0, entries: VecDeque::new() }
+        Self { slower_than: 10_000, max_len: 128 }
     }
 }
 
@@ -41,7 +47,7 @@ impl SlowLog {
     /// Returns true if the command must be measured.
     #[inline]
     pub(crate) const fn measures(&self, is_quick: bool) -> bool {
-        self.slower_than >= 0 && (!is_quick || self.slower_than < QUICK)
+        self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK)
     }
 
     /// Notes a command if it was slow. Its arguments from the position `secrets` on are redacted.
@@ -55,7 +61,7 @@ impl SlowLog {
         secrets: usize,
     ) {
         let micros = took.as_micros();
-        if self.slower_than < 0 || micros < u128::from(self.slower_than.unsigned_abs()) {
+        if !u128::try_from(self.settings.slower_than).is_ok_and(|threshold| micros >= threshold) {
             return;
         }
         self.entries.push_front(SlowEntry {
@@ -67,7 +73,7 @@ impl SlowLog {
             client: name.to_vec(),
         });
         self.next += 1;
-        self.entries.truncate(self.longest);
+        self.entries.truncate(self.settings.max_len);
     }
 
     pub(crate) fn len(&self) -> usize {

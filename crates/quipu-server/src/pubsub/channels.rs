@@ -10,11 +10,11 @@ use quipu_site::Message;
 use crate::clock::steady;
 use crate::net::signal::Signal;
 use crate::registry::client::Client;
-use crate::registry::push::{Outbox, Push};
+use crate::registry::client::Push;
 
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
-    outbox: Outbox,
+    client: Rc<Client>,
     /// The steady clock at the subscription.
     since: u64,
     /// The linked sites that have sent it messages.
@@ -46,16 +46,16 @@ impl Channels {
         if is_pattern { &mut self.by_pattern } else { &mut self.by_name }
     }
 
-    fn subscribe(&mut self, is_pattern: bool, name: &[u8], outbox: &Outbox) {
+    fn subscribe(&mut self, is_pattern: bool, name: &[u8], client: &Rc<Client>) {
         let (sources, is_cut) = Default::default();
-        let subscriber = Subscriber { outbox: outbox.clone(), since: steady(), sources, is_cut };
+        let subscriber = Subscriber { client: Rc::clone(client), since: steady(), sources, is_cut };
         self.table(is_pattern).entry(name.to_vec()).or_default().push(subscriber);
     }
 
     fn unsubscribe(&mut self, is_pattern: bool, name: &[u8], client: u64) {
         let table = self.table(is_pattern);
         if let Some(subscribers) = table.get_mut(name) {
-            subscribers.retain(|subscriber| subscriber.outbox.client.id != client);
+            subscribers.retain(|subscriber| subscriber.client.id != client);
             if subscribers.is_empty() {
                 table.remove(name);
             }
@@ -76,7 +76,7 @@ impl Channels {
             for subscriber in subscribers {
                 let (pattern, channel, payload) = (pattern.clone(), Rc::clone(channel), Rc::clone(payload));
                 if !subscriber.is_cut.get()
-                    && subscriber.outbox.send(Push::Published { pattern, channel, payload })
+                    && subscriber.client.send(Push::Published { pattern, channel, payload })
                 {
                     subscriber.note_source(source);
                     receivers += 1;
@@ -152,7 +152,7 @@ impl Channels {
     fn cut(&self, subscriber: &Subscriber) {
         if !subscriber.is_cut.replace(true) {
             self.disconnected.update(|disconnected| disconnected + 1);
-            subscriber.outbox.client.killed.notify_one();
+            subscriber.client.kill();
         }
     }
 
@@ -180,7 +180,7 @@ impl Channels {
         [false, true].into_iter().flat_map(|is_pattern| {
             let table = if is_pattern { &self.by_pattern } else { &self.by_name };
             table.iter().flat_map(move |(name, subscribers)| {
-                subscribers.iter().map(move |one| (is_pattern, name.as_slice(), &*one.outbox.client))
+                subscribers.iter().map(move |one| (is_pattern, name.as_slice(), &*one.client))
             })
         })
     }
@@ -240,12 +240,12 @@ impl Subscriptions {
         channels: &mut Channels,
         is_pattern: bool,
         name: &[u8],
-        outbox: &Outbox,
+        client: &Rc<Client>,
     ) -> bool {
         let is_new = self.of_kind(is_pattern).insert(name.to_vec());
         if is_new {
             self.bytes += subscription_size(name);
-            channels.subscribe(is_pattern, name, outbox);
+            channels.subscribe(is_pattern, name, client);
         }
         is_new
     }

@@ -25,7 +25,7 @@ pub(crate) struct Events {
 
 impl Events {
     /// Sets the letters. Returns false if one is unknown.
-    pub(crate) fn choose(&mut self, letters: &str) -> bool {
+    pub(crate) fn set(&mut self, letters: &str) -> bool {
         let is_wanted =
             |letter: &char| letters.contains(*letter) || letters.contains('A') && ALL.contains(*letter);
         let is_valid = letters.chars().all(|letter| letter == 'A' || LETTERS.contains(letter));
@@ -45,7 +45,7 @@ impl Events {
     }
 
     /// Returns the letters in the form that Redis shows.
-    pub(crate) fn chosen(&self) -> String {
+    pub(crate) fn flags(&self) -> String {
         self.wanted.strip_prefix(ALL).map_or_else(|| self.wanted.clone(), |rest| format!("A{rest}"))
     }
 }
@@ -184,9 +184,9 @@ mod tests {
             [("KA", "AK"), ("gKE", "gKE"), ("$lshzxeKE", "$lshzxeKE"), ("EnA", "AnE"), ("", "")]
         {
             let mut events = Events::default();
-            assert!(events.choose(letters));
-            assert_eq!(events.chosen(), shown);
+            assert!(events.set(letters));
+            assert_eq!(events.flags(), shown);
         }
-        assert!(!Events::default().choose("KEy"));
+        assert!(!Events::default().set("KEy"));
     }
 }

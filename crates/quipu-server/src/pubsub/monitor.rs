@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use crate::registry::push::{Outbox, Push};
+use crate::registry::client::{Client, Push};
 
 /// The clients that use `MONITOR`.
 #[derive(Default)]
-pub(crate) struct Monitors(Vec<Outbox>);
+pub(crate) struct Monitors(Vec<Rc<Client>>);
 
 impl Monitors {
     pub(crate) const fn is_empty(&self) -> bool {
@@ -14,17 +14,17 @@ impl Monitors {
     }
 
     pub(crate) fn contains(&self, client: u64) -> bool {
-        self.0.iter().any(|monitor| monitor.client.id == client)
+        self.0.iter().any(|monitor| monitor.id == client)
     }
 
-    pub(crate) fn add(&mut self, outbox: &Outbox) {
-        if !self.contains(outbox.client.id) {
-            self.0.push(outbox.clone());
+    pub(crate) fn add(&mut self, client: &Rc<Client>) {
+        if !self.contains(client.id) {
+            self.0.push(Rc::clone(client));
         }
     }
 
     pub(crate) fn remove(&mut self, client: u64) {
-        self.0.retain(|monitor| monitor.client.id != client);
+        self.0.retain(|monitor| monitor.id != client);
     }
 
     /// Sends a command to all monitors. `source` is the address of its client, or `lua`. `now` is in milliseconds.

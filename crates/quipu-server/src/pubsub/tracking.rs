@@ -10,7 +10,7 @@ use quipu_store::{Stale, Store};
 use crate::registry::Clients;
 use crate::registry::buffers::Buffer;
 use crate::registry::client::Client;
-use crate::registry::push::Push;
+use crate::registry::client::Push;
 
 /// Maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;
@@ -24,9 +24,9 @@ const PREFIX_OVERHEAD: usize = 64;
 
 /// The clients that use tracking.
 pub(crate) struct Tracking {
-    clients: BTreeMap<u64, Mode>,
+    clients: BTreeMap<u64, TrackingMode>,
     /// Maximum number of keys that are remembered.
-    pub(crate) max: usize,
+    max_keys: usize,
     /// The keys that have changed since the last commit, each with the client that changed it last. Only for clients that
     /// follow prefixes.
     changed: BTreeMap<Vec<u8>, Option<u64>>,
@@ -34,13 +34,13 @@ pub(crate) struct Tracking {
 
 impl Default for Tracking {
     fn default() -> Self {
-        Self { clients: BTreeMap::new(), max: MAX_KEYS, changed: BTreeMap::new() }
+        Self { clients: BTreeMap::new(), max_keys: MAX_KEYS, changed: BTreeMap::new() }
     }
 }
 
 /// The options of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mode {
+pub(crate) struct TrackingMode {
     pub(crate) scope: Scope,
     /// The client that receives the messages instead.
     pub(crate) redirect: Option<u64>,
@@ -66,6 +66,14 @@ pub(crate) enum Scope {
     Prefixes(BTreeSet<Vec<u8>>),
 }
 
+impl TrackingMode {
+    /// Returns the flags that `CLIENT LIST` shows for tracking.
+    pub(crate) fn flags(&self) -> String {
+        ["t", if self.is_broken { "R" } else { "" }, if self.scope.has_prefixes() { "B" } else { "" }]
+            .concat()
+    }
+}
+
 impl Scope {
     pub(crate) const fn has_prefixes(&self) -> bool {
         matches!(self, Self::Prefixes(_))
@@ -79,8 +87,16 @@ impl Tracking {
         !self.clients.is_empty()
     }
 
+    pub(crate) const fn max_keys(&self) -> usize {
+        self.max_keys
+    }
+
+    pub(crate) const fn set_max_keys(&mut self, max_keys: usize) {
+        self.max_keys = max_keys;
+    }
+
     /// Returns the clients that follow prefixes, with these.
-    fn prefixes(&self) -> impl Iterator<Item = (u64, &Mode, &BTreeSet<Vec<u8>>)> {
+    fn prefixes(&self) -> impl Iterator<Item = (u64, &TrackingMode, &BTreeSet<Vec<u8>>)> {
         self.clients.iter().filter_map(|(client, mode)| match &mode.scope {
             Scope::Prefixes(prefixes) => Some((*client, mode, prefixes)),
             _ => None,
@@ -95,7 +111,7 @@ impl Tracking {
     }
 
     /// Returns the options of a client that uses tracking.
-    pub(crate) fn mode(&self, client: u64) -> Option<&Mode> {
+    pub(crate) fn mode(&self, client: u64) -> Option<&TrackingMode> {
         self.clients.get(&client)
     }
 
@@ -104,7 +120,7 @@ impl Tracking {
     }
 
     /// Enables tracking for a client, changes its options, or disables it. Returns false if nothing has changed.
-    pub(crate) fn set_mode(&mut self, client: &Client, mode: Option<Mode>) -> bool {
+    pub(crate) fn set_mode(&mut self, client: &Client, mode: Option<TrackingMode>) -> bool {
         let Some(mode) = mode else {
             client.buffers.set(Buffer::Prefixes, 0);
             let was_on = self.clients.remove(&client.id).is_some();
@@ -148,7 +164,7 @@ impl Tracking {
         });
         let (true, Ok(database)) = (is_wanted, store.database(database)) else { return };
         // 0 means no limit, as in Redis.
-        let max = if self.max == 0 { usize::MAX } else { self.max };
+        let max = if self.max_keys == 0 { usize::MAX } else { self.max_keys };
         let max_bytes =
             if max_memory == 0 { MAX_BYTES } else { (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES) };
         for key in keys {
@@ -231,18 +247,18 @@ impl Tracking {
     /// Tells a client, or the one that it has named, that keys have changed. `None` stands for all keys.
     fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
         let Some(mode) = self.clients.get_mut(&client) else { return };
-        let outbox = |client: u64| clients.get(client)?.outbox();
+        let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.
-        if let Some(outbox) = outbox(mode.redirect.unwrap_or(client)) {
-            outbox.send(Push::Stale { keys, is_redirected: mode.redirect.is_some() });
-        } else if let (Some(redirect), Some(outbox)) = (mode.redirect, outbox(client)) {
+        if let Some(receiver) = served(mode.redirect.unwrap_or(client)) {
+            receiver.send(Push::Stale { keys, is_redirected: mode.redirect.is_some() });
+        } else if let (Some(redirect), Some(receiver)) = (mode.redirect, served(client)) {
             mode.is_broken = true;
-            outbox.send(Push::NoRedirect(redirect));
+            receiver.send(Push::NoRedirect(redirect));
         }
     }
 }
 
 /// Returns the client that receives the messages, 0 if it is the tracking one itself, or -1 without tracking.
-pub(crate) fn redirect(mode: Option<&Mode>) -> i64 {
+pub(crate) fn redirect(mode: Option<&TrackingMode>) -> i64 {
     mode.map_or(-1, |mode| i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX))
 }

@@ -3,13 +3,11 @@
 //! As in Redis, a client that exceeds a limit is disconnected. Unlike in Redis, 0 selects a default instead of no limit.
 
 use std::cell::Cell;
-use std::fmt;
+
 use std::rc::Rc;
-use std::str::FromStr;
 
 use tokio::task::yield_now;
 
-use super::client::Client;
 use crate::config::size;
 use crate::metrics::process::available_memory;
 
@@ -32,7 +30,7 @@ struct ClassLimit {
 
 /// The setting `client-output-buffer-limit`. No client is in the class `replica`, because sites have links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OutputLimits {
+struct OutputLimits {
     normal: ClassLimit,
     replica: ClassLimit,
     pubsub: ClassLimit,
@@ -50,7 +48,7 @@ impl Default for OutputLimits {
 
 impl OutputLimits {
     /// Returns these limits, with those of the named classes replaced.
-    pub(crate) fn with(mut self, text: &str) -> Result<Self, &'static str> {
+    fn with(mut self, text: &str) -> Result<Self, &'static str> {
         let args: Vec<&str> = text.split_whitespace().collect();
         let (classes @ [_, ..], []) = args.as_chunks::<4>() else {
             return Err("Wrong number of arguments in buffer limit configuration.");
@@ -71,16 +69,9 @@ impl OutputLimits {
     }
 }
 
-impl fmt::Display for OutputLimits {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let classes = [("normal", self.normal), (" slave", self.replica), (" pubsub", self.pubsub)];
-        classes.iter().try_for_each(|(name, it)| write!(f, "{name} {} {} {}", it.hard, it.soft, it.seconds))
-    }
-}
-
 /// The setting `maxmemory-clients`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MaxTotal {
+enum MaxTotal {
     Bytes(u64),
     /// A percentage of `maxmemory`.
     Percent(u64),
@@ -92,32 +83,11 @@ impl Default for MaxTotal {
     }
 }
 
-impl FromStr for MaxTotal {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parsed = match text.strip_suffix('%') {
-            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Percent),
-            None => size(text).map(Self::Bytes),
-        };
-        parsed.ok_or("argument must be a memory or percent value")
-    }
-}
-
-impl fmt::Display for MaxTotal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bytes(bytes) => write!(f, "{bytes}"),
-            Self::Percent(percent) => write!(f, "{percent}%"),
-        }
-    }
-}
-
 /// The state that the buffers of all clients share.
 #[derive(Default)]
 pub(crate) struct Budget {
-    pub(crate) limits: Cell<OutputLimits>,
-    pub(crate) max_total: Cell<MaxTotal>,
+    limits: Cell<OutputLimits>,
+    max_total: Cell<MaxTotal>,
     /// The memory that this process may use, or 0 if it is unknown.
     available: u64,
     /// The sum of all buffers, without messages.
@@ -129,6 +99,34 @@ pub(crate) struct Budget {
 impl Budget {
     pub(crate) fn of_machine() -> Self {
         Self { available: available_memory(), ..Self::default() }
+    }
+
+    /// Returns the setting `client-output-buffer-limit`.
+    pub(crate) fn limits(&self) -> String {
+        let OutputLimits { normal, replica, pubsub } = self.limits.get();
+        let classes = [("normal", normal), ("slave", replica), ("pubsub", pubsub)];
+        classes.map(|(name, it)| format!("{name} {} {} {}", it.hard, it.soft, it.seconds)).join(" ")
+    }
+
+    /// Replaces the output limits of the classes that a value of `client-output-buffer-limit` names.
+    pub(crate) fn set_limits(&self, text: &str) -> Result<(), &'static str> {
+        self.limits.get().with(text).map(|limits| self.limits.set(limits))
+    }
+
+    /// Returns the setting `maxmemory-clients`.
+    pub(crate) fn max_total(&self) -> String {
+        match self.max_total.get() {
+            MaxTotal::Bytes(bytes) => bytes.to_string(),
+            MaxTotal::Percent(percent) => format!("{percent}%"),
+        }
+    }
+
+    pub(crate) fn set_max_total(&self, text: &str) -> Result<(), &'static str> {
+        let parsed = match text.strip_suffix('%') {
+            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(MaxTotal::Percent),
+            None => size(text).map(MaxTotal::Bytes),
+        };
+        parsed.map(|total| self.max_total.set(total)).ok_or("argument must be a memory or percent value")
     }
 
     /// Returns the size of all buffers. Messages are left out, because subscribers share them.
@@ -176,13 +174,16 @@ pub(crate) enum Buffer {
 pub(crate) struct Buffers {
     budget: Rc<Budget>,
     sizes: [Cell<usize>; 6],
-    /// The size of the queued messages at the previous check.
+    /// The size of the queued messages, now and at the previous check.
+    messages: Cell<usize>,
     previous_messages: Cell<usize>,
     /// The number of consecutive checks at which the output exceeded the soft limit.
     checks_over_soft_limit: Cell<u64>,
     is_evicted: Cell<bool>,
     /// True after `CLIENT NO-EVICT ON`.
-    pub(crate) is_protected: Cell<bool>,
+    is_protected: Cell<bool>,
+    /// True if the client is disconnected because of `client-output-buffer-limit`.
+    is_over_output_limit: Cell<bool>,
 }
 
 impl Buffers {
@@ -217,8 +218,83 @@ impl Buffers {
         self.budget.evicting.update(|count| count + usize::from(is_evicted) - usize::from(was_evicted));
     }
 
-    pub(crate) fn total(&self) -> usize {
+    /// Returns the size of all buffers and queued messages.
+    pub(crate) fn memory(&self) -> usize {
+        self.total() + self.messages.get()
+    }
+
+    pub(crate) const fn is_protected(&self) -> bool {
+        self.is_protected.get()
+    }
+
+    pub(crate) fn set_protected(&self, is_protected: bool) {
+        self.is_protected.set(is_protected);
+    }
+
+    pub(super) const fn is_over_output_limit(&self) -> bool {
+        self.is_over_output_limit.get()
+    }
+
+    pub(crate) fn set_over_output_limit(&self, is_over: bool) {
+        self.is_over_output_limit.set(is_over);
+    }
+
+    #[inline]
+    pub(crate) const fn has_messages(&self) -> bool {
+        self.messages.get() > 0
+    }
+
+    /// Counts a message for the client's queue. Returns false if it exceeds the hard limit.
+    pub(super) fn add_message(&self, bytes: usize) -> bool {
+        let fits = (self.messages.get() + bytes) as u64 <= or(self.class_limit(true).hard, || MAX_REPLY);
+        if fits {
+            self.messages.update(|messages| messages + bytes);
+        }
+        fits
+    }
+
+    /// Notes that a message has left the client's queue.
+    pub(crate) fn remove_message(&self, bytes: usize) {
+        self.messages.update(|messages| messages - bytes);
+    }
+
+    /// Returns the size of the replies and messages that are not sent yet.
+    pub(super) fn output(&self) -> usize {
+        self.get(Buffer::Output) + self.get(Buffer::Response) + self.messages.get()
+    }
+
+    /// Returns the maximum size of the replies that wait for the client.
+    pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
+        let default = || or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY);
+        let budget = if self.is_protected() { u64::MAX } else { self.budget.limit(max_memory) };
+        usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns true if the output has exceeded the soft limit for too long. The caller repeats this once a second.
+    pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
+        let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
+        let checks = &self.checks_over_soft_limit;
+        checks.set(if soft > 0 && self.output() as u64 >= soft { checks.get() + 1 } else { 0 });
+        checks.get() > seconds.saturating_add(1)
+    }
+
+    /// Makes the queued messages count against the budget if they stay until the next check.
+    pub(super) fn age_messages(&self) {
+        self.previous_messages.set(self.messages.get());
+    }
+
+    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
+    pub(super) fn charged(&self) -> u64 {
+        (self.total() + self.messages.get().min(self.previous_messages.get())) as u64
+    }
+
+    fn total(&self) -> usize {
         self.sizes.iter().map(Cell::get).sum()
+    }
+
+    fn class_limit(&self, is_subscriber: bool) -> ClassLimit {
+        let limits = self.budget.limits.get();
+        if is_subscriber { limits.pubsub } else { limits.normal }
     }
 }
 
@@ -228,78 +304,26 @@ impl Drop for Buffers {
     }
 }
 
-impl Client {
-    /// Counts a message for the client's queue. Returns false if it exceeds the hard limit; the client is then disconnected.
-    pub(crate) fn queue_message(&self, bytes: usize) -> bool {
-        let waiting = self.waiting.get() + bytes;
-        let fits = waiting as u64 <= or(self.buffers.budget.limits.get().pubsub.hard, || MAX_REPLY);
-        if fits {
-            self.waiting.set(waiting);
-        } else {
-            self.is_over_output_limit.set(true);
-            self.killed.notify_one();
-        }
-        fits
-    }
-
-    /// Returns the size of the replies and messages that are not sent yet.
-    pub(crate) fn output(&self) -> usize {
-        self.buffers.get(Buffer::Output) + self.buffers.get(Buffer::Response) + self.waiting.get()
-    }
-
-    fn class_limit(&self) -> ClassLimit {
-        let limits = self.buffers.budget.limits.get();
-        if self.is_subscriber() { limits.pubsub } else { limits.normal }
-    }
-
-    /// Returns the maximum size of the replies that wait for the client.
-    pub(crate) fn reply_limit(&self, max_memory: u64) -> usize {
-        let limit = or(self.class_limit().hard, || {
-            or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY)
-        });
-        let budget =
-            if self.buffers.is_protected.get() { u64::MAX } else { self.buffers.budget.limit(max_memory) };
-        usize::try_from(limit.min(budget)).unwrap_or(usize::MAX)
-    }
-
-    /// Returns true if the output has exceeded the soft limit for too long. The caller repeats this once a second.
-    pub(super) fn check_soft_limit(&self) -> bool {
-        let ClassLimit { soft, seconds, .. } = self.class_limit();
-        let checks = &self.buffers.checks_over_soft_limit;
-        checks.set(if soft > 0 && self.output() as u64 >= soft { checks.get() + 1 } else { 0 });
-        checks.get() > seconds.saturating_add(1)
-    }
-
-    /// Makes the queued messages count against the budget if they stay until the next check.
-    pub(super) fn age_messages(&self) {
-        self.buffers.previous_messages.set(self.waiting.get());
-    }
-
-    /// Returns the memory that counts against the budget. A burst of messages counts only if it stays until the next check.
-    pub(super) fn charged(&self) -> u64 {
-        (self.buffers.total() + self.waiting.get().min(self.buffers.previous_messages.get())) as u64
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_setting_changes_only_the_classes_that_it_names() {
-        let limits = OutputLimits::default().with("NORMAL 1mb 2k 3 replica 0 0 0").unwrap();
-        assert_eq!(limits.to_string(), "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60");
+        let budget = Budget::default();
+        budget.set_limits("NORMAL 1mb 2k 3 replica 0 0 0").unwrap();
+        assert_eq!(budget.limits(), "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60");
         for wrong in ["", "normal 1 2", "master 1 2 3", "normal x 2 3", "normal 1 2 -3"] {
-            assert!(limits.with(wrong).is_err(), "{wrong}");
+            assert!(budget.set_limits(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
     fn the_default_budget_follows_the_machine_and_maxmemory() {
         let megabytes = |available: u64, setting: &str, max_memory: u64| {
-            let max_total = Cell::new(setting.parse().unwrap());
-            Budget { available: available << 20, max_total, ..Budget::default() }.limit(max_memory << 20)
-                >> 20
+            let budget = Budget { available: available << 20, ..Budget::default() };
+            budget.set_max_total(setting).unwrap();
+            budget.limit(max_memory << 20) >> 20
         };
         assert_eq!([megabytes(8000, "0", 0), megabytes(500, "0", 0)], [2000, 256]);
         assert_eq!([50, 1000, 6000].map(|max_memory| megabytes(8000, "0", max_memory)), [512, 1000, 2000]);

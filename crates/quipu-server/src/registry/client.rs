@@ -1,85 +1,50 @@
-//! A connected client, as the rest of the server sees it.
+//! A connected client, as the rest of the server sees it, and the messages to it.
 
-use std::cell::{Cell, OnceCell, RefCell};
-use std::net::IpAddr;
+use std::cell::{Cell, OnceCell, Ref, RefCell};
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::buffers::Buffers;
-use super::push::{Outbox, Push};
+use super::buffers::{Buffer, Buffers};
 
-/// A connected client, as other connections see it.
+/// A connected client. Its own task and the registry share it, so its id and its addresses cannot change.
 #[derive(Default)]
 pub(crate) struct Client {
     pub(crate) id: u64,
     pub(crate) address: String,
-    pub(crate) ip: Option<IpAddr>,
     /// The server's end of the connection.
     pub(crate) local: String,
-    pub(crate) since: u64,
+    pub(crate) profile: Profile,
+    pub(crate) buffers: Buffers,
+    ip: Option<IpAddr>,
+    connected_at: u64,
+    last_input_at: Cell<u64>,
+    /// A second, and the number of commands in it, if that is limited.
+    rate: Cell<(u64, u64)>,
+    last_command: Cell<&'static str>,
+    /// The bytes of input that are not executed yet.
+    pending_input: Cell<usize>,
+    /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
+    idle_seconds: Cell<Option<u32>>,
+    /// The queue of messages to the client, once it has a session.
+    messages: OnceCell<UnboundedSender<Push>>,
+    state: Cell<ClientState>,
+    block: Cell<Block>,
+    unblocked: Notify,
+    killed: Notify,
+}
+
+/// The settings that a client has chosen with `AUTH`, `HELLO` and `CLIENT`.
+#[derive(Default)]
+pub(crate) struct Profile {
     pub(crate) name: RefCell<Vec<u8>>,
     pub(crate) user: RefCell<String>,
     pub(crate) library: RefCell<String>,
     pub(crate) library_version: RefCell<String>,
-    /// The time of the last input.
-    pub(crate) heard: Cell<u64>,
-    /// A second, and the number of commands in it, if that is limited.
-    pub(crate) pace: Cell<(u64, u64)>,
-    /// The last command.
-    pub(crate) command: Cell<&'static str>,
-    /// Bytes of input that are not executed yet.
-    pub(crate) input: Cell<usize>,
-    /// Bytes of messages that are not sent yet.
-    pub(crate) waiting: Cell<usize>,
-    pub(crate) buffers: Buffers,
-    /// True after `CLIENT NO-TOUCH ON`.
     pub(crate) is_no_touch: Cell<bool>,
-    /// True if the client is disconnected because of `client-output-buffer-limit`.
-    pub(crate) is_over_output_limit: Cell<bool>,
-    /// The time for which the server has waited for the next command. `None` during a command, and over HTTP.
-    pub(crate) idle_seconds: Cell<Option<u32>>,
-    /// The queue of messages to the client, once it is served.
-    pub(crate) messages: OnceCell<UnboundedSender<Push>>,
-    pub(crate) state: Cell<ClientState>,
-    pub(crate) block: Cell<Block>,
-    /// The range and the end of its log when the latest result arrived, until the reply is handed over.
-    pub(crate) decided: Cell<Option<(u16, u64)>>,
-    /// True if the next command waits for room in a queue of published messages.
-    pub(crate) is_throttled: Cell<bool>,
-    /// Wakes the client if `CLIENT UNBLOCK` has changed `block`, or there is an element for it.
-    pub(crate) unblocked: Notify,
-    /// Ends the connection.
-    pub(crate) killed: Notify,
-}
-
-impl Client {
-    /// Returns the queue of messages to the client, if it is served.
-    pub(crate) fn outbox(self: &Rc<Self>) -> Option<Outbox> {
-        Some(Outbox { client: Rc::clone(self), messages: self.messages.get()?.clone() })
-    }
-
-    /// Creates the queue of messages to a new client.
-    pub(crate) fn open_outbox(self: &Rc<Self>) -> (Outbox, UnboundedReceiver<Push>) {
-        let (sender, receiver) = unbounded_channel();
-        let messages = self.messages.get_or_init(|| sender).clone();
-        (Outbox { client: Rc::clone(self), messages }, receiver)
-    }
-
-    pub(crate) fn is_subscriber(&self) -> bool {
-        let state = self.state.get();
-        state.names + state.patterns > 0
-    }
-
-    /// Counts a command. Returns the error if the client has sent more than `max` in this second. `now` is in milliseconds.
-    pub(crate) fn check_rate(&self, max: u64, now: u64) -> Option<String> {
-        let (second, commands) = self.pace.get();
-        let commands = if second == now / 1000 { commands + 1 } else { 1 };
-        self.pace.set((now / 1000, commands));
-        (commands > max)
-            .then(|| format!("ERR too many commands: at most {max} in a second are allowed for one client"))
-    }
 }
 
 /// The state of a session, for `CLIENT LIST`.
@@ -104,4 +69,222 @@ pub(crate) enum Block {
     TimedOut,
     /// The command replies with an error.
     Failed,
+}
+
+impl Client {
+    pub(super) fn new(
+        id: u64,
+        peer: SocketAddr,
+        local: String,
+        user: &str,
+        buffers: Buffers,
+        now: u64,
+    ) -> Self {
+        let profile = Profile { user: user.to_owned().into(), ..Profile::default() };
+        Self {
+            id,
+            address: peer.to_string(),
+            local,
+            profile,
+            buffers,
+            ip: Some(peer.ip()),
+            connected_at: now,
+            last_input_at: now.into(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn user(&self) -> Ref<'_, String> {
+        self.profile.user.borrow()
+    }
+
+    pub(super) fn is_from(&self, ip: IpAddr) -> bool {
+        self.ip == Some(ip)
+    }
+
+    pub(crate) const fn is_subscriber(&self) -> bool {
+        self.state.get().names + self.state.get().patterns > 0
+    }
+
+    /// Returns the name of the client's latest command.
+    pub(crate) const fn command(&self) -> &'static str {
+        self.last_command.get()
+    }
+
+    #[inline]
+    pub(crate) fn set_command(&self, name: &'static str) {
+        self.last_command.set(name);
+    }
+
+    #[inline]
+    pub(crate) fn set_pending_input(&self, bytes: usize) {
+        self.pending_input.set(bytes);
+    }
+
+    pub(crate) fn set_state(&self, state: ClientState) {
+        self.state.set(state);
+    }
+
+    pub(crate) fn note_input(&self, now: u64) {
+        self.last_input_at.set(now);
+    }
+
+    /// Notes whether the server waits for the client's next command.
+    pub(crate) fn set_idle(&self, is_idle: bool) {
+        self.idle_seconds.set(is_idle.then_some(0));
+    }
+
+    /// Adds a second to the time of an idle client, and returns the previous time.
+    pub(super) fn count_idle_second(&self) -> Option<u32> {
+        self.idle_seconds.replace(self.idle_seconds.get().map(|seconds| seconds.saturating_add(1)))
+    }
+
+    /// Counts a command. Returns the error if the client has sent more than `max` in this second. `now` is in milliseconds.
+    pub(crate) fn check_rate(&self, max: u64, now: u64) -> Option<String> {
+        let (second, commands) = self.rate.get();
+        let commands = if second == now / 1000 { commands + 1 } else { 1 };
+        self.rate.set((now / 1000, commands));
+        (commands > max)
+            .then(|| format!("ERR too many commands: at most {max} in a second are allowed for one client"))
+    }
+
+    /// Returns the maximum size of the replies that wait for the client.
+    pub(crate) fn reply_limit(&self, max_memory: u64) -> usize {
+        self.buffers.reply_limit(self.is_subscriber(), max_memory)
+    }
+
+    /// Creates the queue of messages to a new client.
+    pub(crate) fn open_queue(&self) -> UnboundedReceiver<Push> {
+        let (sender, receiver) = unbounded_channel();
+        self.messages.get_or_init(|| sender);
+        receiver
+    }
+
+    pub(crate) fn has_queue(&self) -> bool {
+        self.messages.get().is_some()
+    }
+
+    /// Sends a message. Returns false if the client reads too slowly. It is then disconnected, as in Redis.
+    pub(crate) fn send(&self, message: Push) -> bool {
+        let fits = self.buffers.add_message(message.size());
+        if !fits {
+            self.kill_for_output();
+        }
+        fits && self.enqueue(message)
+    }
+
+    /// Queues a message without counting its size. Returns false if the connection has ended.
+    pub(super) fn enqueue(&self, message: Push) -> bool {
+        self.messages.get().is_some_and(|queue| queue.send(message).is_ok())
+    }
+
+    pub(crate) const fn block(&self) -> Block {
+        self.block.get()
+    }
+
+    /// Sets the state of the client's wait, and returns the previous one.
+    pub(crate) const fn set_block(&self, block: Block) -> Block {
+        self.block.replace(block)
+    }
+
+    /// Wakes a blocked client, because its state has changed or there is an element for it.
+    pub(crate) fn wake(&self) {
+        self.unblocked.notify_one();
+    }
+
+    pub(crate) fn woken(&self) -> Notified<'_> {
+        self.unblocked.notified()
+    }
+
+    /// Ends the connection in its next turn.
+    pub(crate) fn kill(&self) {
+        self.killed.notify_one();
+    }
+
+    /// Ends the connection because of `client-output-buffer-limit`.
+    pub(super) fn kill_for_output(&self) {
+        self.buffers.set_over_output_limit(true);
+        self.kill();
+    }
+
+    /// Returns true while the client queues the commands of a transaction.
+    pub(crate) const fn is_in_transaction(&self) -> bool {
+        self.state.get().queued.is_some()
+    }
+
+    pub(crate) fn killed(&self) -> Notified<'_> {
+        self.killed.notified()
+    }
+
+    /// Returns a line of `CLIENT LIST`, with the flags and the redirection of its tracking. Values that this server does not measure are 0.
+    pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
+        let Self { id, address, local, profile, buffers, .. } = self;
+        let ClientState { names, patterns, queued, is_resp3, database } = self.state.get();
+        let flags = [
+            ('P', self.is_subscriber()),
+            ('x', queued.is_some()),
+            ('b', self.block() != Block::None),
+            ('e', buffers.is_protected()),
+            ('T', profile.is_no_touch.get()),
+        ];
+        let flags = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag));
+        let flags: String = flags.chain(tracking.chars()).collect();
+        let flags = if flags.is_empty() { "N" } else { &flags };
+        format!(
+            "id={id} addr={address} laddr={local} fd=0 name={} age={} idle={} flags={flags} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
+         qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={redirect} \
+         resp={} lib-name={} lib-ver={}\n",
+            String::from_utf8_lossy(&profile.name.borrow()),
+            now.saturating_sub(self.connected_at) / 1000,
+            now.saturating_sub(self.last_input_at.get()) / 1000,
+            queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
+            self.pending_input.get(),
+            buffers.get(Buffer::Transaction),
+            buffers.output(),
+            buffers.memory(),
+            self.command(),
+            self.user(),
+            if is_resp3 { 3 } else { 2 },
+            profile.library.borrow(),
+            profile.library_version.borrow(),
+        )
+    }
+}
+
+/// A message to a client that is not a reply.
+#[derive(Clone, Debug)]
+pub(crate) enum Push {
+    Published {
+        /// The pattern that matched the channel, if any.
+        pattern: Option<Rc<[u8]>>,
+        channel: Rc<[u8]>,
+        payload: Rc<[u8]>,
+    },
+    /// An encoded line of `MONITOR`.
+    Line(Rc<[u8]>),
+    /// The invalidation of these keys, or of all, in a client-side cache.
+    Stale {
+        keys: Option<Rc<[Vec<u8>]>>,
+        /// True if another client has read the keys.
+        is_redirected: bool,
+    },
+    /// The client that should receive messages about changed keys has left.
+    NoRedirect(u64),
+    /// No message: the client reads slowly, and the rest of its replies must be sent.
+    Rest,
+}
+
+impl Push {
+    /// Returns the approximate size in memory, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        match self {
+            Self::Published { channel, payload, .. } => 64 + channel.len() + payload.len(),
+            Self::Line(line) => 64 + line.len(),
+            Self::Stale { keys, .. } => {
+                64 + keys.iter().flat_map(|keys| &**keys).map(|key| 32 + key.len()).sum::<usize>()
+            }
+            Self::NoRedirect(_) => 64,
+            Self::Rest => 0,
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! The registry of connected clients, and the ways to reach them from outside their own tasks.
 //!
-//! - `client.rs`: one client. `buffers.rs`: the limits on its memory. `pause.rs`: `CLIENT PAUSE`.
-//! - `outgoing.rs`: replies, which wait for the WAL. `push.rs`: messages that are not replies.
+//! - `client.rs`: one client, and the messages to it. `buffers.rs`: the limits on its memory.
+//! - `outgoing.rs`: replies, which wait for the WAL. `pause.rs`: `CLIENT PAUSE`.
 //!
 //! Imports: `clock`, `config`, `logging`, `metrics`, `net`.
 
@@ -9,7 +9,6 @@ pub(crate) mod buffers;
 pub(crate) mod client;
 pub(crate) mod outgoing;
 pub(crate) mod pause;
-pub(crate) mod push;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -91,17 +90,9 @@ impl Clients {
         self.counts.received += 1;
         self.check_room(config, address.ip()).inspect_err(|_| self.counts.rejected += 1)?;
         self.last_id += 1;
-        let client = Rc::new(Client {
-            id: self.last_id,
-            address: address.to_string(),
-            ip: Some(address.ip()),
-            local: socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string()),
-            since: now,
-            user: user.to_owned().into(),
-            heard: now.into(),
-            buffers: Buffers::new(&self.budget),
-            ..Client::default()
-        });
+        let local = socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string());
+        let client =
+            Rc::new(Client::new(self.last_id, address, local, user, Buffers::new(&self.budget), now));
         self.logger.log(Level::Verbose, format!("client {} connected from {address}", client.id));
         self.by_id.insert(client.id, Rc::clone(&client));
         Ok(client)
@@ -111,7 +102,7 @@ impl Clients {
         let max = config.max_clients_per_address;
         if self.len() >= config.max_clients {
             Err("ERR max number of clients reached")
-        } else if max > 0 && self.iter().filter(|client| client.ip == Some(ip)).count() >= max {
+        } else if max > 0 && self.iter().filter(|client| client.is_from(ip)).count() >= max {
             Err("ERR max number of clients from this address reached")
         } else {
             Ok(())
@@ -120,14 +111,14 @@ impl Clients {
 
     /// Removes a client at once. Its connection ends in its next turn.
     pub(crate) fn kill(&mut self, id: u64) -> Option<Rc<Client>> {
-        self.by_id.remove(&id).inspect(|client| client.killed.notify_one())
+        self.by_id.remove(&id).inspect(|client| client.kill())
     }
 
     /// Removes a client whose connection has ended.
     pub(crate) fn remove(&mut self, client: &Client) {
         self.by_id.remove(&client.id);
         client.buffers.set_evicted(false);
-        if client.is_over_output_limit.get() {
+        if client.buffers.is_over_output_limit() {
             self.counts.over_output_limit += 1;
             self.log_disconnect(client, "its output exceeds client-output-buffer-limit");
         } else {
@@ -137,7 +128,7 @@ impl Clients {
 
     /// Returns the maximum size of the replies to a client without subscriptions or options.
     pub(crate) fn ordinary_reply_limit(&self, max_memory: u64) -> usize {
-        Client { buffers: Buffers::new(&self.budget), ..Client::default() }.reply_limit(max_memory)
+        Buffers::new(&self.budget).reply_limit(false, max_memory)
     }
 
     /// Disconnects the largest clients if all together exceed the budget.
@@ -150,21 +141,18 @@ impl Clients {
 
     /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
     pub(crate) fn check_buffers(&mut self, max_memory: u64) {
-        for client in self.iter().filter(|client| client.check_soft_limit()) {
-            client.is_over_output_limit.set(true);
-            client.killed.notify_one();
-        }
+        let over = self.iter().filter(|client| client.buffers.check_soft_limit(client.is_subscriber()));
+        over.for_each(|client| client.kill_for_output());
         self.evict(max_memory);
-        self.iter().for_each(|client| client.age_messages());
+        self.iter().for_each(|client| client.buffers.age_messages());
     }
 
     /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
     pub(crate) fn close_idle(&self, timeout: u32, is_monitor: &dyn Fn(u64) -> bool) {
         for client in self.iter() {
-            let Some(seconds) = client.idle_seconds.get() else { continue };
-            client.idle_seconds.set(Some(seconds.saturating_add(1)));
+            let Some(seconds) = client.count_idle_second() else { continue };
             if timeout > 0 && seconds >= timeout && !client.is_subscriber() && !is_monitor(client.id) {
-                client.killed.notify_one();
+                client.kill();
             }
         }
     }
@@ -172,12 +160,13 @@ impl Clients {
     #[cold]
     fn evict(&mut self, max_memory: u64) {
         let limit = self.budget.limit(max_memory);
-        let evictable = self.iter().filter(|client| !client.buffers.is_protected.get());
-        let mut total: u64 = evictable.clone().map(|client| client.charged()).sum();
+        let evictable = self.iter().filter(|client| !client.buffers.is_protected());
+        let mut total: u64 = evictable.clone().map(|client| client.buffers.charged()).sum();
         if total <= limit {
             return;
         }
-        let mut largest: Vec<_> = evictable.map(|client| (Reverse(client.charged()), client.id)).collect();
+        let mut largest: Vec<_> =
+            evictable.map(|client| (Reverse(client.buffers.charged()), client.id)).collect();
         quipu_store::ordered::sort(&mut largest);
         for (Reverse(size), id) in largest {
             if total <= limit {
@@ -193,8 +182,8 @@ impl Clients {
     }
 
     fn log_disconnect(&self, client: &Client, reason: &str) {
-        let Client { id, address, command, .. } = client;
-        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", command.get());
+        let Client { id, address, .. } = client;
+        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", client.command());
         self.logger.log(Level::Warning, text);
     }
 }

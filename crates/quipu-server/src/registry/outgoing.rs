@@ -10,7 +10,7 @@ use std::rc::Rc;
 use tokio::sync::Notify;
 
 use super::client::Client;
-use super::push::{Outbox, Push};
+use super::client::Push;
 use crate::net::stream::WriteEnd;
 use crate::registry::buffers::Buffer;
 
@@ -32,7 +32,7 @@ pub(crate) struct Outgoing {
     /// Number of logs that the bytes wait for.
     holds: Cell<usize>,
     released: Notify,
-    outbox: Outbox,
+    client: Rc<Client>,
 }
 
 /// The replies that wait for the WAL of one shard.
@@ -50,13 +50,15 @@ struct Held {
 }
 
 impl Outgoing {
-    pub(crate) fn new(socket: WriteEnd, outbox: Outbox) -> Self {
-        let (bytes, holds) = (RefCell::default(), Cell::default());
-        Self { socket, bytes, sent: Cell::new(0), holds, released: Notify::new(), outbox }
-    }
-
-    pub(crate) fn client(&self) -> &Client {
-        &self.outbox.client
+    pub(crate) fn new(socket: WriteEnd, client: &Rc<Client>) -> Self {
+        Self {
+            socket,
+            bytes: RefCell::default(),
+            sent: Cell::new(0),
+            holds: Cell::new(0),
+            released: Notify::new(),
+            client: Rc::clone(client),
+        }
     }
 
     /// Returns the socket, for a connection that turns out to be a link.
@@ -108,7 +110,7 @@ impl Outgoing {
         if bytes.len() > LARGE {
             bytes.shrink_to_fit();
         }
-        self.outbox.client.buffers.set(Buffer::Output, bytes.len());
+        self.client.buffers.set(Buffer::Output, bytes.len());
     }
 
     /// Sends as much as the operating system accepts at once.
@@ -121,7 +123,7 @@ impl Outgoing {
                 bytes.shrink_to(ROOM);
                 self.sent.set(0);
                 let kept = if let WriteEnd::Memory(sent) = &self.socket { sent.borrow().len() } else { 0 };
-                self.outbox.client.buffers.set(Buffer::Output, kept);
+                self.client.buffers.set(Buffer::Output, kept);
             }
             Ok(sent) => self.sent.update(|before| before + sent),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -144,8 +146,7 @@ impl Outgoing {
         }
         // After an error the connection's task finds the same one.
         if self.send().is_err() || !self.is_done() {
-            // The receiver is gone if the connection has ended.
-            let _ = self.outbox.messages.send(Push::Rest);
+            self.client.enqueue(Push::Rest);
         }
         self.released.notify_one();
     }

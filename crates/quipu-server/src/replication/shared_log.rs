@@ -166,7 +166,7 @@ async fn supervise(
     shard.with(|shard, global| {
         // A process that was killed can still append while this session begins, so another one of the same name is only logged later.
         let has_worked = shard.site.known_to_shared_log().is_some();
-        global.stats.shared_log_failures += u64::from(has_worked);
+        global.counters.shared_log_failures += u64::from(has_worked);
         let is_twin = has_worked && error.kind == FailureKind::Twin;
         session.set_back_off(is_twin || error.kind == FailureKind::Refused);
         let is_logged = match error.kind {

@@ -28,9 +28,8 @@ use crate::migration::state::MAX_RELEASED;
 use crate::net::tls::Certificates;
 use crate::pubsub::congestion::Pressure;
 use crate::pubsub::monitor::Monitors;
-use crate::pubsub::tracking::{Mode, redirect};
-use crate::registry::buffers::Buffer;
-use crate::registry::client::{Block, Client, ClientState};
+use crate::pubsub::tracking::{TrackingMode, redirect};
+use crate::registry::client::Client;
 use crate::shard::global::Global;
 use replicated::Merged;
 use shards::Shards;
@@ -112,7 +111,7 @@ impl Server {
         let global = &mut self.global;
         global.pause.tick();
         global.enforce_budget();
-        if global.stats.measure(clock::steady()) {
+        if global.counters.measure(clock::steady()) {
             global.clients.check_buffers(global.config.max_memory);
             global.clients.close_idle(self.tunables.idle_timeout, &|client| self.monitors.contains(client));
         }
@@ -149,7 +148,7 @@ impl Server {
     }
 
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
-    pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<Mode>) {
+    pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {
             self.shards.stores_mut().for_each(|store| self.global.tracking.configure(store));
         }
@@ -182,55 +181,24 @@ impl Server {
         Ok(())
     }
 
-    /// Logs a bug that a client's command has run into.
-    pub(crate) fn report_panic(&mut self, client: &Client) {
-        self.global.stats.panics += 1;
-        let Client { id, command, .. } = client;
-        let text = format!(
-            "client {id} is disconnected: `{}` panicked and may be incomplete; please report this bug",
-            command.get()
-        );
-        self.global.logger.log(Level::Warning, text);
+    /// Returns a line of `CLIENT LIST`.
+    pub(crate) fn describe_client(&self, client: &Client) -> String {
+        let tracking = self.global.tracking.mode(client.id);
+        client.describe(
+            self.now(),
+            &tracking.map(TrackingMode::flags).unwrap_or_default(),
+            redirect(tracking),
+        )
     }
 
-    /// Returns a line of `CLIENT LIST`. Values that this server does not measure are 0.
-    pub(crate) fn describe_client(&self, client: &Client) -> String {
-        let ClientState { names, patterns, queued, is_resp3, database } = client.state.get();
-        let mode = self.global.tracking.mode(client.id);
-        let seconds = |since: u64| self.now().saturating_sub(since) / 1000;
-        let flags = [
-            ('P', names + patterns > 0),
-            ('x', queued.is_some()),
-            ('b', client.block.get() != Block::None),
-            ('e', client.buffers.is_protected.get()),
-            ('T', client.is_no_touch.get()),
-            ('t', mode.is_some()),
-            ('R', mode.is_some_and(|mode| mode.is_broken)),
-            ('B', mode.is_some_and(|mode| mode.scope.has_prefixes())),
-        ];
-        let flags: String = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect();
-        format!(
-            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={database} sub={names} psub={patterns} ssub=0 multi={} qbuf={} \
-         qbuf-free=0 argv-mem=0 multi-mem={} rbs=0 rbp=0 obl=0 oll=0 omem={} tot-mem={} events=r cmd={} user={} redir={} \
-         resp={} lib-name={} lib-ver={}\n",
-            client.id,
-            client.address,
-            client.local,
-            String::from_utf8_lossy(&client.name.borrow()),
-            seconds(client.since),
-            seconds(client.heard.get()),
-            if flags.is_empty() { "N" } else { &flags },
-            queued.map_or(-1, |queued| i64::try_from(queued).unwrap_or(i64::MAX)),
-            client.input.get(),
-            client.buffers.get(Buffer::Transaction),
-            client.output(),
-            client.buffers.total() + client.waiting.get(),
-            client.command.get(),
-            client.user.borrow(),
-            redirect(mode),
-            if is_resp3 { 3 } else { 2 },
-            client.library.borrow(),
-            client.library_version.borrow(),
-        )
+    /// Logs a bug that a client's command has run into.
+    pub(crate) fn report_panic(&mut self, client: &Client) {
+        self.global.counters.panics += 1;
+        let id = client.id;
+        let text = format!(
+            "client {id} is disconnected: `{}` panicked and may be incomplete; please report this bug",
+            client.command()
+        );
+        self.global.logger.log(Level::Warning, text);
     }
 }

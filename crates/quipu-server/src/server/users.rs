@@ -34,7 +34,7 @@ impl Server {
         args: &[&[u8]],
         occasion: Occasion,
     ) -> Option<String> {
-        let user = client.user.borrow();
+        let user = client.user();
         let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
             let option = self.acl.users().denied_option(&user, command, args)?;
             return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
@@ -46,7 +46,7 @@ impl Server {
         };
         let context = match occasion {
             Occasion::Script => "lua",
-            Occasion::Sent if client.state.get().queued.is_none() => "toplevel",
+            Occasion::Sent if !client.is_in_transaction() => "toplevel",
             _ => "multi",
         };
         self.note_denial(client, &user, [reason, context], object);
@@ -86,7 +86,7 @@ impl Server {
         for shard in shards.iter_mut() {
             shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), global.gauges())));
         }
-        let user = |client: &Client| acl.users().get(&client.user.borrow());
+        let user = |client: &Client| acl.users().get(&client.user());
         let mut ended: Vec<u64> =
             global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id).collect();
         for (is_pattern, name, client) in global.channels.subscribers() {

@@ -72,15 +72,17 @@ impl Shard {
     /// Makes a client's replies wait until everything that they depend on is durable.
     ///
     /// The client's changes are before the position `wrote`. They must be with the operating system, which keeps them if the process is
-    /// killed. With `--fsync always` or `log`, replies to reads wait as well, because they can show changes of other clients.
-    pub(crate) fn hold_replies(&mut self, config: &Config, outgoing: &Rc<Outgoing>, wrote: u64) {
-        let client = outgoing.client();
-        let decided = client.decided.get().filter(|(range, _)| *range == self.range);
-        if decided.is_some() {
-            client.decided.set(None);
-        }
+    /// killed. With `--fsync always` or `log`, replies to reads wait as well, because they can show changes of other clients. A result from
+    /// a home is before the position `decided`.
+    pub(crate) fn hold_replies(
+        &mut self,
+        config: &Config,
+        outgoing: &Rc<Outgoing>,
+        wrote: u64,
+        decided: u64,
+    ) {
         if matches!(config.fsync, Fsync::Always | Fsync::SharedLog) || wrote > self.wal.written() {
-            self.held.push(outgoing, wrote, decided.map_or(0, |(_, end)| end));
+            self.held.push(outgoing, wrote, decided);
             self.request_commit();
         }
     }
@@ -198,7 +200,7 @@ impl Shard {
     }
 
     fn send(&mut self, global: &mut Global, name: NodeName, message: Vec<u8>) {
-        global.stats.sent_to_sites += message.len() as u64;
+        global.counters.sent_to_sites += message.len() as u64;
         if self.site.only_reads() {
             if let Some(session) = self.nats() {
                 session.ask(name.as_str(), message);

@@ -80,7 +80,7 @@ impl Shard {
 
     /// Removes keys if more memory is used than allowed. Refuses commands that need memory if none can be removed.
     pub(crate) fn enforce_maxmemory(&mut self, global: &mut Global) {
-        global.stats.peak = global.stats.peak.max(self.used_memory(global));
+        global.counters.peak = global.counters.peak.max(self.used_memory(global));
         if global.has_script() || self.site.is_loading() {
             return;
         }

@@ -9,7 +9,7 @@ use super::script::PausedScript;
 use crate::clock;
 use crate::config::Config;
 use crate::logging::Logger;
-use crate::metrics::counters::Stats;
+use crate::metrics::counters::Counters;
 use crate::metrics::latency::Latency;
 use crate::migration::state::Migration;
 use crate::pubsub::channels::Channels;
@@ -33,7 +33,7 @@ pub(crate) struct Global {
     pub(crate) events: Events,
     pub(crate) tracking: Tracking,
     pub(crate) migration: Migration,
-    pub(crate) stats: Stats,
+    pub(crate) counters: Counters,
     pub(crate) latency: Latency,
 }
 
@@ -51,7 +51,7 @@ impl Global {
             events: Events::default(),
             tracking: Tracking::default(),
             migration: Migration::default(),
-            stats: Stats::default(),
+            counters: Counters::default(),
             latency: Latency::default(),
         }
     }

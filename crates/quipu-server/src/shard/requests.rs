@@ -57,7 +57,7 @@ impl Requests {
     /// Wakes the client of a request, and returns what it has called, if it waits for an element.
     pub(super) fn wake(&self, number: u64) -> Option<&Task> {
         let (client, task) = self.blocked.get(&number)?;
-        client.unblocked.notify_one();
+        client.wake();
         Some(task)
     }
 
@@ -72,8 +72,8 @@ impl Requests {
     /// Ends the waits of all blocked clients with an error: `MOVED`, if another server has their keys.
     pub(crate) fn redirect_blocked(&self) {
         for (client, _) in self.blocked.values() {
-            client.block.set(Block::Failed);
-            client.unblocked.notify_one();
+            client.set_block(Block::Failed);
+            client.wake();
         }
     }
 

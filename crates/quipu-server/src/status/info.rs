@@ -13,7 +13,7 @@ use super::{
 use crate::clock::steady;
 use crate::config::holding::listed;
 use crate::link::state::Link;
-use crate::metrics::counters::Stats;
+use crate::metrics::counters::Counters;
 use crate::metrics::process::{cpu_time, of_machine};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
@@ -166,12 +166,12 @@ fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
         &[
             ("used_memory_startup", memory.startup),
             ("used_memory_overhead", memory.overhead()),
-            ("used_memory_dataset", memory.content()),
+            ("used_memory_dataset", memory.dataset()),
             ("allocator_allocated", memory.allocated),
             ("mem_clients_normal", memory.clients),
             ("mem_not_counted_for_evict", server.global.clients.budget().total()),
             ("mem_clients_slaves", memory.links),
-            ("mem_aof_buffer", memory.log),
+            ("mem_aof_buffer", memory.wal),
             ("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated)),
             ("lazyfree_pending_objects", server.shards.first().is_freeing().into()),
         ],
@@ -214,8 +214,8 @@ fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
 }
 
 fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
-    let Stats { commands, sent_to_sites, input, output, rates: [per_second, read, written], .. } =
-        server.global.stats;
+    let Counters { commands, sent_to_sites, input, output, rates, .. } = server.global.counters;
+    let [per_second, read, written] = rates.latest();
     let counts = server.global.clients.counts();
     let lookups = lookups(&server.shards);
     numbers(

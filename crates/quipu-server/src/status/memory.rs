@@ -16,7 +16,7 @@ pub(crate) struct MemoryUsage {
     /// Messages to other sites.
     pub(crate) links: u64,
     /// Changes on their way to the log and to other sites.
-    pub(crate) log: u64,
+    pub(crate) wal: u64,
     /// Memory that the system has given to the process.
     pub(crate) resident: u64,
 }
@@ -28,15 +28,11 @@ impl MemoryUsage {
         Self {
             allocated: allocated(global.config.allocated),
             used,
-            peak: global.stats.peak.max(used),
+            peak: global.counters.peak.max(used),
             startup: startup.memory.min(used),
-            clients: global
-                .clients
-                .iter()
-                .map(|client| (client.buffers.total() + client.waiting.get()) as u64)
-                .sum(),
+            clients: global.clients.iter().map(|client| client.buffers.memory() as u64).sum(),
             links: shards.first().link_memory(global),
-            log: shards.first().wal_memory(),
+            wal: shards.first().wal_memory(),
             resident: resident()[0],
         }
     }
@@ -47,7 +43,7 @@ impl MemoryUsage {
     }
 
     /// Returns the memory of the content.
-    pub(crate) const fn content(&self) -> u64 {
+    pub(crate) const fn dataset(&self) -> u64 {
         self.used.saturating_sub(self.overhead())
     }
 

@@ -96,7 +96,7 @@ fn totals(server: &Server, page: &mut Page) {
     let is_ready = !shards.iter().any(|shard| shard.site.is_loading());
     let evicts = shards.first().site.store.eviction.policy().0 != Policy::None;
     for (name, help, value) in [
-        ("quipu_commands_total", "Commands executed", global.stats.commands),
+        ("quipu_commands_total", "Commands executed", global.counters.commands),
         ("quipu_connections_total", "Connections accepted", clients.received),
         ("quipu_connections_refused_total", "Connections refused", clients.rejected),
         ("quipu_connected_clients", "Connected clients", global.clients.len() as u64),
@@ -113,8 +113,8 @@ fn totals(server: &Server, page: &mut Page) {
         ("quipu_keys_expired_total", "Expired keys", lookups.expired),
         ("quipu_keys_evicted_total", "Keys evicted at the memory limit", lookups.evicted),
         ("quipu_evicts", "1 if an eviction policy is set", evicts.into()),
-        ("quipu_input_bytes_total", "Bytes received from clients", global.stats.input),
-        ("quipu_output_bytes_total", "Bytes sent to clients", global.stats.output),
+        ("quipu_input_bytes_total", "Bytes received from clients", global.counters.input),
+        ("quipu_output_bytes_total", "Bytes sent to clients", global.counters.output),
         ("quipu_errors_total", "Error replies", server.command_stats.errors()),
         ("quipu_starts", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
         (
@@ -135,7 +135,7 @@ fn totals(server: &Server, page: &mut Page) {
             "Failed writes, syncs and snapshots",
             shards.sum(|shard| shard.wal.disk().errors()),
         ),
-        ("quipu_panics_total", "Commands that panicked", global.stats.panics),
+        ("quipu_panics_total", "Commands that panicked", global.counters.panics),
         ("quipu_pubsub_dropped_total", "Messages not delivered to a subscriber or a site", dropped),
         ("quipu_pubsub_disconnected_total", "Subscriptions ended after a possible loss", disconnected),
     ] {
@@ -148,9 +148,9 @@ fn totals(server: &Server, page: &mut Page) {
 /// Writes the number of calls of each command, their time, and how long the timed ones took.
 fn calls(stats: &CommandStats, page: &mut Page) {
     const NAME: &str = "quipu_call_duration_seconds";
-    let counts = &mut stats.commands().map(|calls| (calls.name, calls.count.to_string()));
+    let counts = &mut stats.commands().map(|calls| (calls.name(), calls.count().to_string()));
     page.labelled("quipu_calls_total", "Calls of a command", "command", counts);
-    let times = &mut stats.commands().map(|calls| (calls.name, format!("{:.6}", calls.micros() / 1e6)));
+    let times = &mut stats.commands().map(|calls| (calls.name(), format!("{:.6}", calls.micros() / 1e6)));
     page.labelled(
         "quipu_call_seconds_total",
         "Time spent in a command, estimated from a sample",
@@ -159,7 +159,7 @@ fn calls(stats: &CommandStats, page: &mut Page) {
     );
     page.head(NAME, "histogram", "Duration of timed calls: all slow calls, and a sample of the fast ones");
     for calls in stats.commands() {
-        let command = calls.name;
+        let command = calls.name();
         let (timed, seconds) = calls.timed();
         for micros in (0..BUCKETS).map(|at| f64::from(1 << (2 * at))) {
             let end = micros / 1e6;
@@ -190,7 +190,7 @@ fn replication(server: &Server, page: &mut Page) {
     if let Some((is_up, lag)) = shared_log_state(server) {
         page.metric("quipu_shared_log_up", "1 if the shared log is reachable", &flag(is_up));
         page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log", &lag);
-        let failures = &server.global.stats.shared_log_failures;
+        let failures = &server.global.counters.shared_log_failures;
         page.metric(
             "quipu_shared_log_failures_total",
             "Lost or silent connections to the shared log",

@@ -17,7 +17,7 @@ const BITS: i64 = 4096;
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
 
 pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.bulk(session.client.user.borrow().as_bytes());
+    session.out.bulk(session.client.user().as_bytes());
 }
 
 /// `ACL CAT [category]`: lists the categories, or the commands of one.
@@ -132,7 +132,7 @@ pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]
         Ok(()) => {
             session.note_write(server);
             session.out.integer(count(found));
-            if server.acl.users().get(&session.client.user.borrow()).is_none() {
+            if server.acl.users().get(&session.client.user()).is_none() {
                 session.after = After::Close;
             }
         }

@@ -1,6 +1,5 @@
 //! `CLIENT`: information about connections, and settings of the client's own connection.
 
-use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_store::Output;
@@ -29,7 +28,7 @@ pub(super) fn id(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
 }
 
 pub(super) fn getname(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let name = session.client.name.borrow();
+    let name = session.client.profile.name.borrow();
     if name.is_empty() { session.out.null() } else { session.out.bulk(&name) }
 }
 
@@ -37,7 +36,7 @@ pub(super) fn setname(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
     if let Err(problem) = check_name("Client names", arguments[0]) {
         return session.out.error(&problem);
     }
-    session.client.name.replace(arguments[0].to_vec());
+    session.client.profile.name.replace(arguments[0].to_vec());
     session.out.status("OK");
 }
 
@@ -45,8 +44,8 @@ pub(super) fn setname(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
 pub(super) fn setinfo(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
     let (option, value) = (String::from_utf8_lossy(arguments[0]), arguments[1]);
     let field = match () {
-        () if is(arguments[0], "lib-name") => &session.client.library,
-        () if is(arguments[0], "lib-ver") => &session.client.library_version,
+        () if is(arguments[0], "lib-name") => &session.client.profile.library,
+        () if is(arguments[0], "lib-ver") => &session.client.profile.library_version,
         () => return session.out.error(&format!("ERR Unrecognized option '{option}'")),
     };
     if let Err(problem) = check_name(&option, value) {
@@ -57,17 +56,17 @@ pub(super) fn setinfo(_: &mut Server, session: &mut Session, arguments: &[&[u8]]
 }
 
 pub(super) fn no_evict(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    switch(&session.client.buffers.is_protected, arguments[0], &mut session.out);
+    switch(&|is_on| session.client.buffers.set_protected(is_on), arguments[0], &mut session.out);
 }
 
 pub(super) fn no_touch(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    switch(&session.client.is_no_touch, arguments[0], &mut session.out);
+    switch(&|is_on| session.client.profile.is_no_touch.set(is_on), arguments[0], &mut session.out);
 }
 
 /// Sets an option to `ON` or `OFF`.
-fn switch(option: &Cell<bool>, arg: &[u8], out: &mut dyn Output) {
+fn switch(set: &dyn Fn(bool), arg: &[u8], out: &mut dyn Output) {
     if is(arg, "on") || is(arg, "off") {
-        option.set(is(arg, "on"));
+        set(is(arg, "on"));
         out.status("OK");
     } else {
         out.error(SYNTAX);
@@ -109,10 +108,10 @@ pub(super) fn unblock(server: &mut Server, session: &mut Session, arguments: &[&
     };
     let Some(id) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
     let client = u64::try_from(id).ok().and_then(|id| server.global.clients.get(id));
-    let waiting = client.filter(|client| client.block.get() == Block::Waits);
+    let waiting = client.filter(|client| client.block() == Block::Waits);
     if let Some(client) = waiting {
-        client.block.set(block);
-        client.unblocked.notify_one();
+        client.set_block(block);
+        client.wake();
     }
     session.out.integer(waiting.is_some().into());
 }
@@ -254,7 +253,7 @@ impl ClientFilter {
             && self.kind.is_none_or(|wanted| wanted == kind)
             && self.address.as_ref().is_none_or(|address| *address == client.address)
             && self.local.as_ref().is_none_or(|address| *address == client.local)
-            && self.user.as_ref().is_none_or(|user| *user == *client.user.borrow())
+            && self.user.as_ref().is_none_or(|user| *user == *client.user())
             && self.spared != Some(client.id)
     }
 }

@@ -5,7 +5,7 @@ use quipu_store::Output;
 use super::settings::{names, read, write};
 use crate::StartError;
 use crate::client::session::Session;
-use crate::metrics::counters::Stats;
+use crate::metrics::counters::Counters;
 use crate::server::Server;
 
 pub(super) fn get(server: &mut Server, session: &mut Session, patterns: &[&[u8]]) {
@@ -79,7 +79,7 @@ pub(crate) fn set_all(server: &mut Server, settings: &[(String, String)]) -> Res
 }
 
 pub(super) fn resetstat(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    server.global.stats = Stats::default();
+    server.global.counters = Counters::default();
     server.command_stats.reset();
     server.global.clients.reset_counts();
     session.store(server).forget_lookups();

@@ -119,7 +119,7 @@ fn log_in(
 ) -> Result<(), &'static str> {
     let name = String::from_utf8_lossy(user).into_owned();
     if server.acl.users().accept(user, password) {
-        session.client.user.replace(name);
+        session.client.profile.user.replace(name);
         session.is_authorized = true;
         return Ok(());
     }
@@ -167,7 +167,7 @@ pub(super) fn hello(server: &mut Server, session: &mut Session, arguments: &[&[u
         return session.out.error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time");
     }
     if let Some(name) = name {
-        session.client.name.replace(name);
+        session.client.profile.name.replace(name);
     }
     session.out.is_resp3 = is_resp3;
     session.show_state();

@@ -4,7 +4,6 @@ use quipu_store::Output;
 
 use super::count;
 use crate::client::session::Session;
-use crate::metrics::latency::LatencyEvent;
 use crate::server::Server;
 
 fn integer(value: u64) -> i64 {
@@ -15,11 +14,11 @@ fn integer(value: u64) -> i64 {
 pub(super) fn latest(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     let events = server.global.latency.events();
     session.out.array(events.len());
-    for (name, LatencyEvent { samples, longest }) in events {
-        let (second, millis) = samples.back().copied().unwrap_or_default();
+    for (name, event) in events {
+        let (second, millis) = event.samples().back().copied().unwrap_or_default();
         session.out.array(4);
         session.out.bulk(name.as_bytes());
-        for value in [second, millis, *longest] {
+        for value in [second, millis, event.max()] {
             session.out.integer(integer(value));
         }
     }
@@ -27,8 +26,8 @@ pub(super) fn latest(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 
 pub(super) fn history(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
     let Some((_, event)) = server.global.latency.find(names[0]) else { return session.out.array(0) };
-    session.out.array(event.samples.len());
-    for (second, millis) in &event.samples {
+    session.out.array(event.samples().len());
+    for (second, millis) in event.samples() {
         session.out.array(2);
         session.out.integer(integer(*second));
         session.out.integer(integer(*millis));
@@ -63,16 +62,16 @@ pub(super) fn histogram(server: &mut Server, session: &mut Session, arguments: &
             |wanted: &&[u8]| [name, group].iter().any(|name| wanted.eq_ignore_ascii_case(name.as_bytes()));
         arguments.is_empty() || arguments.iter().any(is)
     };
-    let commands = server.command_stats.commands().filter(|calls| is_wanted(calls.name));
+    let commands = server.command_stats.commands().filter(|calls| is_wanted(calls.name()));
     let commands: Vec<_> =
         commands.map(|calls| (calls, calls.doublings())).filter(|(_, ranges)| !ranges.is_empty()).collect();
     let out = &mut session.out;
     out.map(commands.len());
     for (calls, ranges) in commands {
-        out.bulk(calls.name.as_bytes());
+        out.bulk(calls.name().as_bytes());
         out.map(2);
         out.bulk(b"calls");
-        out.integer(integer(calls.count));
+        out.integer(integer(calls.count()));
         out.bulk(b"histogram_usec");
         out.map(ranges.len());
         for (micros, sum) in ranges {

@@ -30,17 +30,17 @@ pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         ("startup.allocated", memory.startup),
         ("clients.slaves", memory.links),
         ("clients.normal", memory.clients),
-        ("aof.buffer", memory.log),
+        ("aof.buffer", memory.wal),
         ("overhead.total", memory.overhead()),
         ("keys.count", keys),
         ("keys.bytes-per-key", net.checked_div(keys).unwrap_or(0)),
-        ("dataset.bytes", memory.content()),
+        ("dataset.bytes", memory.dataset()),
         ("allocator.allocated", memory.allocated),
         ("allocator.resident", memory.resident),
         ("fragmentation.bytes", memory.resident.saturating_sub(memory.allocated)),
     ];
     let shares = [
-        ("dataset.percentage", share(memory.content(), net)),
+        ("dataset.percentage", share(memory.dataset(), net)),
         ("peak.percentage", share(memory.used, memory.peak)),
         ("fragmentation", memory.fragmentation()),
     ];

@@ -69,7 +69,7 @@ pub(super) fn numpat(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
 fn add(server: &mut Server, session: &mut Session, is_pattern: bool, names: &[&[u8]]) {
     let (shard, global) = session.shard_mut(server);
     for name in names {
-        if session.subscriptions.add(&mut global.channels, is_pattern, name, &session.outbox) {
+        if session.subscriptions.add(&mut global.channels, is_pattern, name, &session.client) {
             shard.note_subscribers(&global.channels, is_pattern, name, true);
         }
         confirm(session, if is_pattern { "psubscribe" } else { "subscribe" }, Some(name));

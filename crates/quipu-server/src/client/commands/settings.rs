@@ -44,17 +44,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "client-output-buffer-limit",
-        |server| server.global.clients.budget().limits.get().to_string(),
-        |server, value| {
-            server
-                .global
-                .clients
-                .budget()
-                .limits
-                .get()
-                .with(value)
-                .map(|limits| server.global.clients.budget().limits.set(limits))
-        },
+        |server| server.global.clients.budget().limits(),
+        |server, value| server.global.clients.budget().set_limits(value),
     ),
     ("databases", |_| DATABASES.to_string(), |_, value| only("16", value)),
     ("dbfilename", |_| NAME.to_owned(), |_, value| only(NAME, value)),
@@ -65,8 +56,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "latency-monitor-threshold",
-        |server| server.global.latency.threshold.to_string(),
-        |server, value| number(value, 0).map(|millis| server.global.latency.threshold = millis),
+        |server| server.global.latency.threshold().to_string(),
+        |server, value| number(value, 0).map(|millis| server.global.latency.set_threshold(millis)),
     ),
     (
         "latency-tracking",
@@ -175,8 +166,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "maxmemory-clients",
-        |server| server.global.clients.budget().max_total.get().to_string(),
-        |server, value| value.parse().map(|total| server.global.clients.budget().max_total.set(total)),
+        |server| server.global.clients.budget().max_total(),
+        |server, value| server.global.clients.budget().set_max_total(value),
     ),
     (
         "maxmemory-policy",
@@ -200,9 +191,9 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "notify-keyspace-events",
-        |server| server.global.events.chosen(),
+        |server| server.global.events.flags(),
         |server, value| {
-            let is_valid = server.global.events.choose(value);
+            let is_valid = server.global.events.set(value);
             if is_valid { Ok(()) } else { Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.") }
         },
     ),
@@ -253,13 +244,13 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "slowlog-log-slower-than",
-        |server| server.slow.slower_than.to_string(),
-        |server, value| number(value, -1).map(|number| server.slow.slower_than = number),
+        |server| server.slow.settings.slower_than.to_string(),
+        |server, value| number(value, -1).map(|number| server.slow.settings.slower_than = number),
     ),
     (
         "slowlog-max-len",
-        |server| server.slow.longest.to_string(),
-        |server, value| number(value, 0).map(|number| server.slow.longest = number),
+        |server| server.slow.settings.max_len.to_string(),
+        |server, value| number(value, 0).map(|number| server.slow.settings.max_len = number),
     ),
     (
         "stream-node-max-entries",
@@ -314,8 +305,8 @@ const SETTINGS: &[(&str, Read, Write)] = &[
     ),
     (
         "tracking-table-max-keys",
-        |server| server.global.tracking.max.to_string(),
-        |server, value| number(value, 0).map(|number| server.global.tracking.max = number),
+        |server| server.global.tracking.max_keys().to_string(),
+        |server, value| number(value, 0).map(|number| server.global.tracking.set_max_keys(number)),
     ),
 ];
 

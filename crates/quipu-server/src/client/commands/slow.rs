@@ -32,6 +32,6 @@ pub(super) fn monitor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
     if session.transaction.is_running() {
         return session.out.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
     }
-    server.monitors.add(&session.outbox);
+    server.monitors.add(&session.client);
     session.out.status("OK");
 }

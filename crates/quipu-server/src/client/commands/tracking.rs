@@ -6,7 +6,7 @@ use quipu_store::Output;
 
 use super::{NOT_INTEGER, SYNTAX, integer, is};
 use crate::client::session::Session;
-use crate::pubsub::tracking::{Mode, Scope, redirect};
+use crate::pubsub::tracking::{Scope, TrackingMode, redirect};
 use crate::server::Server;
 
 const OTHER_SCOPE: &str =
@@ -80,7 +80,7 @@ impl TrackingOptions {
     }
 
     /// Returns the new mode of a client. `old` is the one until now.
-    fn mode(self, old: Option<&Mode>) -> Result<Mode, String> {
+    fn mode(self, old: Option<&TrackingMode>) -> Result<TrackingMode, String> {
         let old = old.map(|old| &old.scope);
         if !self.broadcasts && !self.prefixes.is_empty() {
             return Err("ERR PREFIX option requires BCAST mode to be enabled".to_owned());
@@ -102,7 +102,12 @@ impl TrackingOptions {
         {
             return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {OTHER_SCOPE}"));
         }
-        Ok(Mode { scope, redirect: self.redirect, skips_own: self.skips_own, ..Mode::default() })
+        Ok(TrackingMode {
+            scope,
+            redirect: self.redirect,
+            skips_own: self.skips_own,
+            ..TrackingMode::default()
+        })
     }
 }
 
