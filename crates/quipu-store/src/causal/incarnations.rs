@@ -87,7 +87,7 @@ impl Author<'_> {
 }
 
 /// All known incarnations. For each one: its latest known change, and the changes of others that its latest frame had seen.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Incarnations {
     ids: Vec<ReplicaId>,
     #[serde(skip)]
@@ -98,7 +98,7 @@ pub(crate) struct Incarnations {
     inherited: Vec<u64>,
     /// The times of changes since format 5. Snapshots contain them separately.
     #[serde(skip)]
-    times: Times,
+    pub(crate) times: Times,
     #[serde(skip)]
     settled: Settled,
 }
@@ -135,15 +135,7 @@ impl Settled {
 impl Incarnations {
     /// Creates the incarnations of a store that writes as `me`, which gets index 0.
     pub(crate) fn new(me: ReplicaId) -> Self {
-        let mut incarnations = Self {
-            ids: Vec::new(),
-            index: BTreeMap::new(),
-            known: Vec::new(),
-            seen: Vec::new(),
-            inherited: Vec::new(),
-            times: Times::default(),
-            settled: Settled::default(),
-        };
+        let mut incarnations = Self::default();
         incarnations.index_of(me);
         incarnations
     }
@@ -163,28 +155,9 @@ impl Incarnations {
         sound.then_some(snapshot)
     }
 
-    pub(crate) const fn times(&self) -> &Times {
-        &self.times
-    }
-
     /// Returns the time of a change, rounded down, or 0 if it was made in format 4.
     pub(crate) fn time(&self, dot: Dot) -> u64 {
         self.times.of(dot)
-    }
-
-    /// Returns a time after which no change was made, as far as their rounded times show.
-    pub(crate) const fn latest_time(&self) -> u64 {
-        self.times.latest()
-    }
-
-    /// Records that the changes of an incarnation from `first` on were made at a time or later.
-    pub(crate) fn note_time(&mut self, incarnation: Incarnation, first: u64, time: u64) {
-        self.times.note(incarnation, first, time);
-    }
-
-    /// Forgets what distinguishes changes made before `time`.
-    pub(crate) fn forget_times(&mut self, time: u64) {
-        self.times.forget(time);
     }
 
     /// Records that what `by` had seen in its latest frame is as old as that frame, where the times are forgotten.
@@ -268,7 +241,7 @@ impl Incarnations {
     }
 
     /// Records that `by` has seen the changes of `incarnation` up to `number`.
-    pub(crate) fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
+    fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
         let row = &mut self.seen[usize::from(by)];
         let at = usize::from(incarnation);
         if row.len() <= at {
@@ -278,7 +251,7 @@ impl Incarnations {
     }
 
     /// Records the first frame of an incarnation: what it has seen of the other incarnations of its site.
-    pub(crate) fn begin(&mut self, incarnation: Incarnation) {
+    fn begin(&mut self, incarnation: Incarnation) {
         for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
             if other == incarnation || self.known(other) == 0 || !self.are_of_one_site(incarnation, other) {
                 continue;
@@ -325,6 +298,22 @@ impl Incarnations {
         let newer = entries
             .filter(|(at, known)| *at != usize::from(by) && **known > row.get(*at).copied().unwrap_or(0));
         newer.map(|(at, known)| (self.ids[at], *known)).collect()
+    }
+
+    /// Returns true if a change is known.
+    pub(crate) fn knows(&self, (id, number): (ReplicaId, u64)) -> bool {
+        self.find(id).is_some_and(|incarnation| self.known(incarnation) >= number)
+    }
+
+    /// Records a frame of `by` that begins with the change `first`, and what `by` has seen since its previous frame.
+    pub(crate) fn note_frame(&mut self, by: Incarnation, first: u64, seen: &[(ReplicaId, u64)]) {
+        for (id, number) in seen {
+            let incarnation = self.index_of(*id);
+            self.note_seen(by, incarnation, *number);
+        }
+        if first == 1 {
+            self.begin(by);
+        }
     }
 
     /// Notes what all other sites had seen in their latest frames: the members `others`, and those that were forgotten less than a

@@ -10,6 +10,7 @@
 //! All numbers have one byte for each 7 bits. The common beginning is limited, so that damaged bytes cannot announce keys
 //! that are much longer than the frame.
 
+use crate::number::Number;
 use crate::varint::{folded, read, unfolded, write};
 
 /// Longest beginning that a key takes from the previous one, in bytes.
@@ -68,6 +69,13 @@ pub(crate) struct Increment<'a> {
     pub(crate) total: i64,
     /// The sum of the author's increments in its previous frame.
     pub(crate) before: i64,
+}
+
+impl Increment<'_> {
+    /// Returns the amount that was added since the author's previous frame.
+    pub(crate) fn by(&self) -> Number {
+        Number::from(self.total).minus(&self.before.into())
+    }
 }
 
 /// Decoded increments whose keys are looked up together.

@@ -2,7 +2,7 @@
 //!
 //! `increments.rs` has the compact encoding of increments at the end of a frame.
 //!
-//! Imports: `database`, `format`, `types`, `varint`.
+//! Imports: `database`, `format`, `number`, `types`, `varint`.
 
 mod increments;
 
@@ -76,16 +76,18 @@ impl Frame {
             postcard::to_extend(header, room).expect("a header has no part that cannot be encoded");
         bytes.extend_from_slice(changes);
         bytes.extend_from_slice(increments);
-        let last = header.first + header.count - 1;
-        Self { incarnation: header.incarnation, first: header.first, last, bytes }
+        Self::of(header, bytes)
+    }
+
+    pub(crate) const fn of(header: &Header, bytes: Vec<u8>) -> Self {
+        Self { incarnation: header.incarnation, first: header.first, last: header.last(), bytes }
     }
 
     /// Reads a frame from its [`Frame::bytes`]. Only the header is decoded, not the changes.
     /// Fails if the header is invalid.
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, FrameError> {
         let (header, _) = header(&bytes)?;
-        let last = header.first + header.count - 1;
-        Ok(Self { incarnation: header.incarnation, first: header.first, last, bytes })
+        Ok(Self::of(&header, bytes))
     }
 
     /// Returns the latest change that the author had seen of each other incarnation, if it is newer than in its previous frame.
@@ -170,6 +172,13 @@ impl<'a> Parsed<'a> {
         } else {
             Err(FrameError::Malformed { at: bytes.len() - rest.len() })
         }
+    }
+}
+
+impl Header {
+    /// Returns the number of the last change.
+    pub(crate) const fn last(&self) -> u64 {
+        self.first + self.count - 1
     }
 }
 

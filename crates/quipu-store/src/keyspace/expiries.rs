@@ -135,7 +135,7 @@ impl Expiries {
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, incarnations: &Incarnations) -> u64 {
         let marks = self.0.iter().filter(|expiry| expiry.is_mark()).map(|mark| mark.since);
-        marks.max().unwrap_or(0).max(incarnations.latest_time())
+        marks.max().unwrap_or(0).max(incarnations.times.latest())
     }
 
     /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Keyspace;
 use super::content::{Content, Short};
 use super::object::Env;
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, Incarnations};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::ordered;
@@ -24,12 +24,12 @@ const PREFETCHED: usize = 32;
 impl Keyspace {
     /// Adds to a counter that needs no object, and returns the sum. Returns `None` if the general path is needed.
     #[inline]
-    pub(crate) fn quick_increment(&mut self, me: Incarnation, key: &[u8], by: i64) -> Option<i64> {
-        if me >= INCARNATIONS {
+    pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
+        if self.me >= INCARNATIONS {
             return None;
         }
         let new = || {
-            let last = Dot::new(me, Dot::PENDING);
+            let last = Dot::new(self.me, Dot::PENDING);
             Packed::new(Tally { first: Dot::PENDING, last, total: by })
         };
         let Some(cell) = self.find(key) else {
@@ -40,7 +40,7 @@ impl Keyspace {
         };
         let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
         let sum = tallies.iter().map(Packed::total).sum::<i64>().checked_add(by)?;
-        let Some(own) = tallies.iter_mut().find(|tally| tally.incarnation() == me) else {
+        let Some(own) = tallies.iter_mut().find(|tally| tally.incarnation() == self.me) else {
             // More writers can be earlier incarnations of this site. The general path folds their increments.
             let is_new = tallies.len() == 1 && self.add_tally(cell, new()?);
             self.pending.extend(is_new.then_some((cell, 0)));
@@ -67,13 +67,8 @@ impl Keyspace {
     }
 
     /// Adds to any counter. The caller has checked that the value is a number and that the sum fits. Frames have the `format`.
-    pub(crate) fn increment(
-        &mut self,
-        me: Incarnation,
-        key: &[u8],
-        by: &Number,
-        (incarnations, format): (&Incarnations, u8),
-    ) {
+    pub(crate) fn increment(&mut self, key: &[u8], by: &Number, incarnations: &Incarnations, format: u8) {
+        let me = self.me;
         let cell = self.find_or_insert(key);
         let mut before = Number::ZERO;
         let mut total = by.clone();
@@ -107,13 +102,8 @@ impl Keyspace {
         std::mem::take(&mut self.fractions)
     }
 
-    /// Numbers all other pending increments, beginning after `known`, and puts them into `run`.
-    pub(crate) fn number_all_increments(
-        &mut self,
-        me: Incarnation,
-        mut known: u64,
-        run: &mut IncrementWriter,
-    ) {
+    /// Numbers all other pending increments, beginning after `known`, and puts them into `writer`.
+    pub(crate) fn number_all_increments(&mut self, mut known: u64, writer: &mut IncrementWriter) {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
             if at.is_multiple_of(PREFETCHED) {
@@ -122,16 +112,16 @@ impl Keyspace {
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(tallies) = self.contents.tallies_mut(short)
                 && let Some(own) =
-                    tallies.iter_mut().find(|tally| tally.incarnation() == me && tally.is_pending())
+                    tallies.iter_mut().find(|tally| tally.incarnation() == self.me && tally.is_pending())
                 && own.number_increments(known + 1).is_some()
             {
                 known += 1;
-                run.push(name, own.total(), before);
-            } else if let Some((name, total)) = self.number_increments(me, cell, known + 1)
+                writer.push(name, own.total(), before);
+            } else if let Some((name, total)) = self.number_increments(cell, known + 1)
                 && let Some(total) = total.as_integer()
             {
                 known += 1;
-                run.push(&name, total, before);
+                writer.push(&name, total, before);
             }
         }
         pending.clear();
@@ -140,11 +130,11 @@ impl Keyspace {
 
     /// Takes the pending increments of a counter, with the sum before them. If it was not among the latest counters, all pending
     /// increments are taken, because many searches would take long.
-    pub(crate) fn take_pending_at(&mut self, me: Incarnation, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
+    pub(crate) fn take_pending_at(&mut self, key: &[u8]) -> SmallVec<[(u32, Number); 1]> {
         if self.pending.is_empty() && self.fractions.is_empty() {
             return SmallVec::new();
         }
-        let Some(cell) = self.find(key).filter(|cell| self.is_pending(me, *cell)) else {
+        let Some(cell) = self.find(key).filter(|cell| self.is_pending(*cell)) else {
             return SmallVec::new();
         };
         // Most keys are changed again soon after an increment.
@@ -160,29 +150,23 @@ impl Keyspace {
     }
 
     /// Returns true if the latest increments of a counter are not in a frame yet.
-    fn is_pending(&self, me: Incarnation, cell: u32) -> bool {
+    fn is_pending(&self, cell: u32) -> bool {
         match self.at(cell) {
             Some((_, Content::Tallies(tallies))) => {
-                tallies.iter().any(|tally| tally.incarnation() == me && tally.is_pending())
+                tallies.iter().any(|tally| tally.incarnation() == self.me && tally.is_pending())
             }
-            Some((_, Content::Object(object))) => object
-                .scalar
-                .increments_of(me)
-                .is_some_and(|increments| increments.last.number() == Dot::PENDING),
+            Some((_, Content::Object(object))) => {
+                object.scalar.increments_of(self.me).is_some_and(|own| own.last.number() == Dot::PENDING)
+            }
             _ => false,
         }
     }
 
     /// Numbers the pending increments at a cell, and returns the key and the sum. Returns `None` if nothing is pending.
-    pub(crate) fn number_increments(
-        &mut self,
-        me: Incarnation,
-        cell: u32,
-        number: u64,
-    ) -> Option<(Vec<u8>, Number)> {
+    pub(crate) fn number_increments(&mut self, cell: u32, number: u64) -> Option<(Vec<u8>, Number)> {
         let (name, short) = self.table.entry_mut(cell)?;
         let name = name.to_vec();
-        let dot = Dot::new(me, number);
+        let dot = Dot::new(self.me, number);
         if let Some(object) = self.contents.object_mut(*short) {
             return Some((name, object.scalar.number_increments(dot)?));
         }
@@ -198,20 +182,15 @@ impl Keyspace {
         increment: &Increment<'_>,
         author: &Author<'_>,
         incarnations: &Incarnations,
-        me: Incarnation,
-        leftovers: &mut Vec<Vec<u8>>,
     ) {
         if self.set_tally(increment, author.dot).is_some() {
             return;
         }
-        let total = Number::from(increment.total);
-        let by = total.minus(&increment.before.into());
+        let at = Target::key(increment.key);
         self.apply(
-            &Change::Increment { at: Target::key(increment.key), total, by },
+            &Change::Increment { at, total: increment.total.into(), by: increment.by() },
             author,
             incarnations,
-            me,
-            leftovers,
         );
     }
 
@@ -264,7 +243,7 @@ mod tests {
             searched += store.keys.pending.len();
             call(&mut store, b"DEL", key);
         }
-        assert!(searched <= 2 * MANY, "{searched} pending steps were looked at for {MANY} counters");
+        assert!(searched <= 2 * MANY, "{searched} pending increments were looked at for {MANY} counters");
         assert_eq!(store.keys.remembered(), 0);
     }
 }

@@ -66,6 +66,10 @@ impl Count {
 pub struct Keyspace {
     table: Table<Short>,
     contents: Contents,
+    /// The incarnation that the store writes as.
+    me: Incarnation,
+    /// Keys in which only this site can remove what others have left.
+    leftovers: Vec<Vec<u8>>,
     /// The numbers of keys at each place.
     counts: [Count; DATABASES],
     /// The cells of the names at each place.
@@ -94,10 +98,12 @@ pub struct Keyspace {
 }
 
 impl Keyspace {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64, me: Incarnation) -> Self {
         Self {
             table: Table::new(seed),
             contents: Contents::default(),
+            me,
+            leftovers: Vec::new(),
             counts: Default::default(),
             cells: Default::default(),
             now: 0,
@@ -258,15 +264,8 @@ impl Keyspace {
         cell
     }
 
-    /// Applies a change. If another site made it, `leftovers` receives the key if something is left that only `me` can remove.
-    pub(crate) fn apply(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        me: Incarnation,
-        leftovers: &mut Vec<Vec<u8>>,
-    ) {
+    /// Applies a change.
+    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
         let cell = self.find(change.key()).unwrap_or_else(|| {
             let new = match change.part() {
                 Some(Kind::Hash) => self.contents.insert_part(Fields::default()),
@@ -282,6 +281,7 @@ impl Keyspace {
         }
         let env = Env { incarnations, seed: self.seed };
         let now = self.now;
+        let me = self.me;
         let mut has_leftovers = false;
         let mut is_moved = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
@@ -295,7 +295,7 @@ impl Keyspace {
             is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
             if author.dot.incarnation() != me {
                 // Without times, no expiry hides only a part of a key.
-                let passed = if incarnations.latest_time() == 0 { 0 } else { object.passed(now) };
+                let passed = if incarnations.times.latest() == 0 { 0 } else { object.passed(now) };
                 has_leftovers = object.has_leftovers(me, passed);
             }
         });
@@ -304,8 +304,13 @@ impl Keyspace {
             self.moves.note(cell);
         }
         if has_leftovers {
-            leftovers.push(change.key().to_vec());
+            self.leftovers.push(change.key().to_vec());
         }
+    }
+
+    /// Returns the keys in which other sites may have left something that only this one can remove.
+    pub(crate) const fn leftovers(&mut self) -> &mut Vec<Vec<u8>> {
+        &mut self.leftovers
     }
 
     /// Applies a change to a hash, set, sorted set or list without anything else under its key. Returns `None` if the general path
@@ -421,12 +426,13 @@ impl Keyspace {
     /// so freeing them can take seconds.
     pub(crate) fn replace(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
-        let mut new = Self { now: self.now, counted: self.counted, uses, ..Self::new(self.seed) };
+        let mut new = Self { now: self.now, counted: self.counted, uses, ..Self::new(self.seed, self.me) };
         if let Some(content) = self.content(RESERVED) {
             new.restore(RESERVED, |object| *object = content.to_object().into_owned());
         }
         let mut old = std::mem::replace(self, new);
-        self.lazy_free = std::mem::take(&mut old.lazy_free);
+        self.lazy_free = old.take_lazy_free();
+        self.leftovers = std::mem::take(&mut old.leftovers);
         (old.table.len() > 1).then_some(old)
     }
 

@@ -144,8 +144,7 @@ pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
     }
 }
 
-/// Executes a command of the source.
-/// Fails with the reason for which the result differs from the source's.
+/// Executes a command of the source. Fails with the reason for which the result differs from the source's.
 pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(), String> {
     let mut result = Ok(());
     for args in split_by_key(args) {

@@ -28,11 +28,6 @@ impl Answers {
         std::mem::take(&mut self.new)
     }
 
-    /// Returns true if there are new results of this incarnation's requests.
-    pub const fn has_results(&self) -> bool {
-        !self.new.is_empty()
-    }
-
     /// Notes a result. Returns false for any other change.
     pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId) -> bool {
         let Change::Result { incarnation, number, before, reply } = change else { return false };

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use quipu_crdt::ReplicaId;
 
-use crate::causal::{Incarnation, Incarnations};
+use crate::causal::Incarnations;
 use crate::frame::{Frame, Header, Parsed};
 use crate::ordered;
 use crate::types::Change;
@@ -72,10 +72,8 @@ impl Recent {
     /// that `is_alone` remembers no frames until the next call.
     pub fn forget(&mut self, is_known_by_all: impl Fn(ReplicaId, u64) -> bool, is_alone: bool) {
         self.is_unused = is_alone;
-
-        while let Some(oldest) =
-            self.frames.pop_front_if(|frame| is_known_by_all(frame.incarnation, frame.last))
-        {
+        let is_known = |frame: &mut Frame| is_known_by_all(frame.incarnation, frame.last);
+        while let Some(oldest) = self.frames.pop_front_if(is_known) {
             self.size -= oldest.bytes.len();
         }
         if self.frames.is_empty() {
@@ -85,10 +83,6 @@ impl Recent {
 
     pub(super) const fn may_flush(&self) -> bool {
         self.may_flush
-    }
-
-    pub(super) const fn is_unused(&self) -> bool {
-        self.is_unused
     }
 
     pub(super) const fn max(&self) -> usize {
@@ -110,6 +104,13 @@ impl Recent {
         let patches =
             frames.flat_map(|frame| frame.changes).filter(|change| matches!(change, Change::Patch { .. }));
         ordered::collect(patches.map(|patch| patch.key().to_vec()))
+    }
+
+    /// Adds a frame of this site, unless no other site could flush.
+    pub(super) fn add_own(&mut self, frame: &Frame) {
+        if !self.is_unused {
+            self.add(frame.clone());
+        }
     }
 
     /// Adds the frame that was applied last.
@@ -142,9 +143,9 @@ impl Recent {
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
-    /// Returns true if the frames contain all known changes that come after these numbers and are not removed.
-    pub(super) fn has_all_since(&self, mut numbers: Vec<u64>, incarnations: &Incarnations) -> bool {
-        numbers.resize(incarnations.all_known().len(), 0);
+    /// Returns true if the frames contain all known changes that the author of a flush had not seen, unless they are removed.
+    pub(super) fn has_unseen(&self, flush: &Header, incarnations: &Incarnations) -> bool {
+        let Some(mut numbers) = seen_at(incarnations, flush) else { return false };
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {
             *number = (*number).max(*removed);
         }
@@ -161,11 +162,12 @@ impl Recent {
 }
 
 /// Returns the changes that an author had seen when it made the frame with this header, by incarnation.
-pub(super) fn seen_at(incarnations: &Incarnations, author: Incarnation, header: &Header) -> Vec<u64> {
+pub(super) fn seen_at(incarnations: &Incarnations, header: &Header) -> Option<Vec<u64>> {
+    let author = incarnations.find(header.incarnation)?;
     let mut seen = incarnations.seen_by(author).to_vec();
     add_seen(&mut seen, incarnations, header);
     seen[usize::from(author)] = incarnations.known(author);
-    seen
+    Some(seen)
 }
 
 /// Updates the changes that an author had seen, by incarnation, with those that a header names.

@@ -125,8 +125,6 @@ pub struct Store {
     /// The format in which the store writes. It only grows.
     format: u8,
     flushes: u64,
-    /// Keys in which only this site can remove what others have left.
-    leftovers: Vec<Vec<u8>>,
     /// The changes that every member has, by incarnation.
     known_by_all: Vec<u64>,
     /// True if the store has one range of the keys.
@@ -167,7 +165,7 @@ impl Store {
     /// number at each start. `seed` is a secret random number.
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
-            keys: Keyspace::new(seed),
+            keys: Keyspace::new(seed, 0),
             outbox: Outbox::default(),
             recent: Recent::default(),
             eviction: Eviction::default(),
@@ -191,7 +189,7 @@ impl Store {
             lag: 0,
             format: OLDEST,
             flushes: 0,
-            leftovers: Vec::new(),
+
             known_by_all: Vec::new(),
             is_range: false,
             stream_node: STREAM_NODE,
@@ -314,7 +312,7 @@ impl Store {
     /// Begins the interval of the current time, if changes have times.
     fn note_time(&mut self) {
         if self.format >= TIMED {
-            self.incarnations.note_time(self.me, self.last_number() + 1, self.now);
+            self.incarnations.times.note(self.me, self.last_number() + 1, self.now);
         }
     }
 
@@ -356,10 +354,8 @@ impl Store {
     }
 
     /// Returns true if the store knows a change.
-    pub fn knows_change(&self, (incarnation, number): (ReplicaId, u64)) -> bool {
-        self.incarnations
-            .find(incarnation)
-            .is_some_and(|incarnation| self.incarnations.known(incarnation) >= number)
+    pub fn knows_change(&self, change: (ReplicaId, u64)) -> bool {
+        self.incarnations.knows(change)
     }
 
     /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
@@ -431,8 +427,7 @@ impl Store {
 
 /// Reads.
 impl Store {
-    /// Returns the database with a number.
-    /// Fails with the reason for which the database cannot be used.
+    /// Returns the database with a number. Fails with the reason for which the database cannot be used.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database, &'static str> {
         let database = self.databases.get(number).ok_or("ERR DB index is out of range")?;

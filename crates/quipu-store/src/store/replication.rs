@@ -2,7 +2,7 @@
 //!
 //! Every change passes the same parts in the same order: a running save, the notes of a replay, the keyspace, and the clients that watch.
 
-use quipu_crdt::{NodeName, ReplicaId};
+use quipu_crdt::NodeName;
 use serde_bytes::Bytes;
 
 use super::Store;
@@ -44,12 +44,12 @@ impl Store {
     pub(crate) fn make(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
-        for (cell, before) in self.keys.take_pending_at(self.me, change.key()) {
+        for (cell, before) in self.keys.take_pending_at(change.key()) {
             self.number_increments(cell, &before);
         }
         let dot = self.append(change);
         let author = Author { dot, seen: self.incarnations.all_known() };
-        self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
+        self.keys.apply(change, &author, &self.incarnations);
         if change.key() == RESERVED {
             self.read_reserved();
         }
@@ -61,7 +61,7 @@ impl Store {
     /// Puts the pending increments of a counter into the open frame. `before` is the sum before these increments.
     fn number_increments(&mut self, cell: u32, before: &Number) {
         let number = self.last_number() + 1;
-        if let Some((key, total)) = self.keys.number_increments(self.me, cell, number) {
+        if let Some((key, total)) = self.keys.number_increments(cell, number) {
             let by = total.minus(before);
             self.append(&Change::Increment { at: Target::key(&key), total, by });
         }
@@ -91,7 +91,7 @@ impl Store {
 
     /// Ends the open frame, if anything was changed.
     pub(crate) fn seal(&mut self) {
-        for key in std::mem::take(&mut self.leftovers) {
+        for key in std::mem::take(self.keys.leftovers()) {
             self.drop_leftovers(&key);
         }
         for (cell, before) in self.keys.take_fractions() {
@@ -99,21 +99,14 @@ impl Store {
         }
         let me = self.me;
         let known = self.last_number();
-        let (count, increments) =
-            self.outbox.finish(|writer| self.keys.number_all_increments(me, known, writer));
+        let (count, increments) = self.outbox.finish(|writer| self.keys.number_all_increments(known, writer));
         if count == 0 {
             return;
         }
         self.incarnations.set_known(me, known + increments);
         let first = known + increments + 1 - count;
         let seen = self.incarnations.newer_than_seen_by(me);
-        for (id, number) in &seen {
-            let incarnation = self.incarnations.index_of(*id);
-            self.incarnations.note_seen(me, incarnation, *number);
-        }
-        if first == 1 {
-            self.incarnations.begin(me);
-        }
+        self.incarnations.note_frame(me, first, &seen);
         let header = Header {
             version: self.format,
             incarnation: self.id(),
@@ -123,10 +116,7 @@ impl Store {
             time: self.now,
             seen,
         };
-        let frame = self.outbox.seal(&header);
-        if !self.recent.is_unused() {
-            self.recent.add(frame.clone());
-        }
+        self.recent.add_own(self.outbox.seal(&header));
     }
 
     /// Must be called before a key changes.
@@ -188,15 +178,11 @@ impl Store {
             return Err(FrameError::Malformed { at: 0 });
         }
         let incarnation = self.incarnations.index_of(header.incarnation);
-        if header.first + header.count - 1 <= self.incarnations.known(incarnation) {
+        if header.last() <= self.incarnations.known(incarnation) {
             return Ok(Receipt::Known);
         }
-        let arrived = |(id, number): &(ReplicaId, u64)| {
-            self.incarnations
-                .find(*id)
-                .is_some_and(|incarnation| self.incarnations.known(incarnation) >= *number)
-        };
-        if header.first != self.incarnations.known(incarnation) + 1 || !header.seen.iter().all(arrived) {
+        let has_arrived = header.seen.iter().all(|change| self.incarnations.knows(*change));
+        if header.first != self.incarnations.known(incarnation) + 1 || !has_arrived {
             return Ok(Receipt::Early);
         }
         self.seal();
@@ -204,48 +190,31 @@ impl Store {
             // An earlier incarnation of this site has told others that it hides what expired until then.
             self.set_time(header.time.saturating_add(self.lag));
         }
-        // After a flush, the store needs the frames that its author had not seen.
-        if parsed.changes.contains(&Change::Flush)
-            && !self
-                .recent
-                .has_all_since(seen_at(&self.incarnations, incarnation, header), &self.incarnations)
-        {
+
+        if parsed.changes.contains(&Change::Flush) && !self.recent.has_unseen(header, &self.incarnations) {
             return Ok(Receipt::Forgotten);
         }
         // The author knows that all sites can read this format.
         self.write_format(header.version);
-        for (id, number) in &header.seen {
-            let seen = self.incarnations.index_of(*id);
-            self.incarnations.note_seen(incarnation, seen, *number);
-        }
-        if header.first == 1 {
-            self.incarnations.begin(incarnation);
-        }
+        self.incarnations.note_frame(incarnation, header.first, &header.seen);
         if header.version >= TIMED {
-            self.incarnations.note_time(incarnation, header.first, header.time);
+            self.incarnations.times.note(incarnation, header.first, header.time);
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIMES) < self.now;
             if is_late && parsed.changes.iter().any(Change::is_of_expiries) {
                 self.incarnations.backdate_seen(incarnation, header.time);
             }
         }
-        let first = header.first;
-        let last = first + header.count - 1;
+        let frame = Frame::of(header, frame.to_vec());
         let seen = self.incarnations.seen_by(incarnation).to_vec();
         self.apply(parsed, incarnation, &seen, false);
-        self.incarnations.set_known(incarnation, last);
-        self.recent.add(Frame {
-            incarnation: self.incarnations.id(incarnation),
-            first,
-            last,
-            bytes: frame.to_vec(),
-        });
+        self.incarnations.set_known(incarnation, frame.last);
+        self.recent.add(frame);
         Ok(Receipt::Applied)
     }
 
     /// Applies a frame although something that its author had seen is lost everywhere. The store counts that as known from
-    /// now on.
-    /// Fails if the bytes are not a frame. The content is then unchanged.
+    /// now on. Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
@@ -270,7 +239,7 @@ impl Store {
                 let author = Author { dot: Dot::new(incarnation, number), seen };
                 let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
                 let before = removes.then(|| self.keys.len());
-                self.keys.apply(change, &author, &self.incarnations, self.me, &mut self.leftovers);
+                self.keys.apply(change, &author, &self.incarnations);
                 self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
                 if change.key() == RESERVED {
                     self.read_reserved();
@@ -287,18 +256,10 @@ impl Store {
             self.keys.find_cells(batch.iter().map(|increment| [increment.key, &[]]));
             for (index, increment) in batch.iter().enumerate() {
                 self.before_change(increment.key);
-                self.replay.track_increment(increment.key, || {
-                    Number::from(increment.total).minus(&increment.before.into())
-                });
+                self.replay.track_increment(increment.key, || increment.by());
                 self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(incarnation, number), seen };
-                self.keys.apply_increment(
-                    &increment,
-                    &author,
-                    &self.incarnations,
-                    self.me,
-                    &mut self.leftovers,
-                );
+                self.keys.apply_increment(&increment, &author, &self.incarnations);
                 self.note_received(increment.key);
                 number += 1;
             }
@@ -346,10 +307,7 @@ impl Store {
 
     /// Returns true for a frame whose changes the author of a flush had not seen.
     pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
-        let parsed = header(flush).ok();
-        let seen = parsed.and_then(|(header, _)| {
-            Some(seen_at(&self.incarnations, self.incarnations.find(header.incarnation)?, &header))
-        });
+        let seen = header(flush).ok().and_then(|(header, _)| seen_at(&self.incarnations, &header));
         move |frame| {
             let incarnation = self.incarnations.find(frame.incarnation).map(usize::from);
             incarnation.zip(seen.as_ref()).is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
@@ -357,8 +315,7 @@ impl Store {
     }
 
     /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames that its author
-    /// had not seen, in the order in which they were applied.
-    /// Fails if the bytes are not a frame. The content is then unchanged.
+    /// had not seen, in the order in which they were applied. Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
         let known = self.recent.with_frames(unseen);
         let before = std::mem::replace(&mut self.recent, known);
@@ -373,7 +330,7 @@ impl Store {
 
     /// Applies a flush of another site, which is the latest known change of `incarnation`. Then applies everything again that the
     /// author had not `seen`.
-    pub(crate) fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
+    fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
         seen.resize(self.incarnations.all_known().len(), 0);
         seen[usize::from(incarnation)] = number;
@@ -407,7 +364,7 @@ impl Store {
             add_seen(row, &self.incarnations, &parsed.header);
             if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
-                self.leftovers.extend(parsed.changes.iter().map(|change| change.key().to_vec()));
+                self.keys.leftovers().extend(parsed.changes.iter().map(|change| change.key().to_vec()));
             }
             self.apply(parsed, incarnation, row, true);
             self.incarnations.set_known(incarnation, frame.last);
@@ -420,13 +377,10 @@ impl Store {
     fn remove_all(&mut self) {
         self.watches.note_each(|key| self.keys.content(key).is_some_and(Content::is_alive));
         self.tracking.note_all();
-        let removed = self.keys.replace();
-        let unneeded = match &mut self.save {
-            Some(save) => removed.and_then(|keys| save.keep(keys)),
-            None => removed,
-        };
-        if let Some(keys) = unneeded {
-            self.keys.free_later(keys);
+        match (self.keys.replace(), &mut self.save) {
+            (Some(old), Some(save)) if save.needs_keys() => save.keep(old),
+            (Some(old), _) => self.keys.free_later(old),
+            (None, _) => {}
         }
         self.note_flush();
     }
@@ -470,7 +424,7 @@ impl Store {
     }
 
     /// Sets missing values of a key. An earlier content of this site had them.
-    pub(crate) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
+    pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let incarnations = &self.incarnations;
         let values = values.into_iter().filter_map(|((incarnation, number), value)| {

@@ -88,9 +88,14 @@ impl Save {
         self.done.insert(key.to_vec());
     }
 
-    /// Keeps the keys that a flush has removed. Returns them if they are newer than the save.
-    pub(super) fn keep(&mut self, keys: Keyspace) -> Option<Keyspace> {
-        if self.removed.is_some() { Some(keys) } else { self.removed.replace(keys) }
+    /// Returns true until a flush has removed the keys that the file needs.
+    pub(super) const fn needs_keys(&self) -> bool {
+        self.removed.is_none()
+    }
+
+    /// Keeps the keys that a flush has removed.
+    pub(super) fn keep(&mut self, keys: Keyspace) {
+        self.removed = Some(keys);
     }
 
     fn put_key(&mut self, name: &[u8], content: Content<'_>, incarnations: &Incarnations, now: u64) {

@@ -26,7 +26,7 @@ use crate::causal::{Dot, Incarnations, Times};
 use crate::database::RESERVED;
 use crate::format::TIMED;
 use crate::frame::{Frame, FrameError, check_format};
-use crate::keyspace::{Env, Image, MoreImage, Object};
+use crate::keyspace::{Env, Image, Keyspace, MoreImage, Object};
 use crate::types::Change;
 
 /// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
@@ -92,7 +92,7 @@ impl Store {
         }
         let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
         let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
-        let more = (self.incarnations.times(), flushes, &self.homes, &self.answers);
+        let more = (&self.incarnations.times, flushes, &self.homes, &self.answers);
         let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
         self.homes.extend_head(head, self.format)
     }
@@ -153,6 +153,7 @@ impl Store {
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
         store.me = store.incarnations.index_of(me);
+        store.keys = Keyspace::new(seed, store.me);
         store.format = format;
         store.homes = homes;
         store.answers = answers;

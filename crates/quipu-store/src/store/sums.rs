@@ -13,7 +13,6 @@ use crate::causal::{Dot, Incarnation, Incarnations};
 use crate::keyspace::{Content, Object};
 use crate::number::Number;
 use crate::types::change::{FreedIncrements, SeenSum, SeenSums};
-use crate::types::counter::tally::Packed;
 use crate::types::string::Scalar;
 use crate::types::{Fields, SortedSet, Target};
 
@@ -22,6 +21,9 @@ pub(crate) type OwnedSums = Vec<(Option<Vec<u8>>, SeenSum<ReplicaId>)>;
 
 /// [`FreedIncrements`], owned while the store changes.
 pub(crate) type OwnedIncrements = Vec<(Option<Vec<u8>>, (ReplicaId, u64), Number)>;
+
+/// A scalar, with its name if it is a field or a member.
+type NamedScalar<'a> = (Option<&'a [u8]>, Cow<'a, Scalar>);
 
 /// The sum of several ended incarnations.
 pub(crate) struct FoldedSum {
@@ -39,47 +41,33 @@ pub(crate) struct SumReader<'a> {
 }
 
 impl<'a> SumReader<'a> {
-    pub(super) const fn new(
-        incarnations: &'a Incarnations,
-        me: Incarnation,
-        known_by_all: &'a [u64],
-    ) -> Self {
-        Self { incarnations, me, known_by_all }
+    pub(super) const fn new(incarnations: &'a Incarnations, me: Incarnation, known: &'a [u64]) -> Self {
+        Self { incarnations, me, known_by_all: known }
     }
 
     /// Returns the sums in the string and all fields of a key. Of several sums of one incarnation, the latest is the first.
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content {
             Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
-            Content::Tallies(tallies) => self.in_tallies(tallies),
-            Content::Hash(fields) => self.in_scalars(None, Some(fields)),
+            Content::Tallies(tallies) => {
+                let others = tallies.iter().filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
+                others.map(|tally| (None, self.named(tally.incarnation(), tally.total().into()))).collect()
+            }
+            Content::Hash(fields) => self.seen(counters(fields)),
             Content::Object(object) if object.is_written_string() => Vec::new(),
-            Content::Object(object) => object
-                .with_expired()
-                .flat_map(|part| self.in_scalars(Some(&part.scalar), part.part()))
-                .collect(),
+            Content::Object(object) => self.seen(scalars(object)),
         }
     }
 
     /// Returns the sums in one field of a hash.
     pub(super) fn in_field(&self, content: Content<'_>, at: &Target<'_>) -> OwnedSums {
-        let expired = content.object().and_then(|object| object.expired.as_ref());
-        let scalars = content
-            .counter_at(at)
-            .into_iter()
-            .chain(expired.and_then(|expired| expired.content.counter_at(at)));
-        let sums = scalars.flat_map(|scalar| scalar.seen_sums(self.me).collect::<Vec<_>>());
-        sums.map(|sum| (None, self.named(sum))).collect()
+        let expired = content.object().and_then(|object| object.expired.as_ref()?.content.counter_at(at));
+        self.seen(content.counter_at(at).into_iter().chain(expired).map(|scalar| (None, scalar)))
     }
 
     /// Returns the sums in the string and all fields of an object, if `test` is true for their last increment.
     pub(super) fn in_object(&self, object: &Object, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
-        let scalars = object.with_expired().flat_map(|part| {
-            let fields = part.part::<Fields>().into_iter().flat_map(Fields::counters);
-            let fields = fields.map(|(name, scalar)| (Some(name), scalar));
-            std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(fields)
-        });
-        self.matching(scalars, test)
+        self.matching(scalars(object), test)
     }
 
     /// Returns the sums in all scores under a key, if `test` is true for their last increment.
@@ -107,13 +95,10 @@ impl<'a> SumReader<'a> {
     /// Returns the sum that can replace several parts of a counter.
     pub(crate) fn folded(&self, scalar: &Scalar, format: u8) -> Option<FoldedSum> {
         let is_foldable = |dot: Dot| {
-            let incarnation = dot.incarnation();
-            incarnation != self.me
-                && self.incarnations.are_of_one_site(incarnation, self.me)
-                && self
-                    .known_by_all
-                    .get(usize::from(incarnation))
-                    .is_some_and(|number| dot.number() <= *number)
+            let known = self.known_by_all.get(usize::from(dot.incarnation()));
+            dot.incarnation() != self.me
+                && self.incarnations.are_of_one_site(dot.incarnation(), self.me)
+                && known.is_some_and(|number| dot.number() <= *number)
                 && self.incarnations.is_inherited(dot)
         };
         let parts: SmallVec<[(Dot, Number); 4]> =
@@ -130,17 +115,13 @@ impl<'a> SumReader<'a> {
         let increments = parts.iter().filter_map(|(last, _)| {
             scalar.increments_of(last.incarnation()).filter(|increments| increments.last == *last)
         });
-        let sums = increments.map(|increments| SeenSum {
-            incarnation: increments.last.incarnation(),
-            total: increments.total.clone(),
-        });
-        let seen = sums.map(|sum| self.named(sum)).collect();
+        let seen = increments.map(|sum| self.named(sum.last.incarnation(), sum.total.clone())).collect();
         Some(FoldedSum { last: self.incarnations.wire_id(last), total, seen })
     }
 
     fn matching<'b>(
         &self,
-        scalars: impl Iterator<Item = (Option<&'b [u8]>, Cow<'b, Scalar>)>,
+        scalars: impl Iterator<Item = NamedScalar<'b>>,
         test: impl Fn(Dot) -> bool,
     ) -> OwnedIncrements {
         let mut increments = Vec::new();
@@ -152,28 +133,17 @@ impl<'a> SumReader<'a> {
         increments
     }
 
-    /// Returns the sums in a string and in the fields of a hash.
-    fn in_scalars(&self, string: Option<&Scalar>, fields: Option<&Fields>) -> OwnedSums {
-        let fields = fields.into_iter().flat_map(Fields::counters);
-        let scalars = fields.map(|(name, scalar)| (Some(name), scalar));
+    fn seen<'b>(&self, scalars: impl Iterator<Item = NamedScalar<'b>>) -> OwnedSums {
         let mut seen = Vec::new();
-        for (field, scalar) in string.map(|string| (None, Cow::Borrowed(string))).into_iter().chain(scalars) {
-            for sum in scalar.seen_sums(self.me) {
-                seen.push((field.map(<[u8]>::to_vec), self.named(sum)));
+        for (field, scalar) in scalars {
+            for SeenSum { incarnation, total } in scalar.seen_sums(self.me) {
+                seen.push((field.map(<[u8]>::to_vec), self.named(incarnation, total)));
             }
         }
         seen
     }
 
-    /// Returns the sums in a counter without an object.
-    fn in_tallies(&self, tallies: &[Packed]) -> OwnedSums {
-        let others = tallies.iter().filter(|tally| tally.incarnation() != self.me && !tally.is_folded());
-        let sums = others
-            .map(|tally| SeenSum { incarnation: tally.incarnation(), total: Number::from(tally.total()) });
-        sums.map(|sum| (None, self.named(sum))).collect()
-    }
-
-    fn named(&self, SeenSum { incarnation, total }: SeenSum) -> SeenSum<ReplicaId> {
+    fn named(&self, incarnation: Incarnation, total: Number) -> SeenSum<ReplicaId> {
         SeenSum { incarnation: self.incarnations.id(incarnation), total }
     }
 }
@@ -183,14 +153,23 @@ pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
 }
 
 pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
-    increments
-        .iter()
-        .map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))
-        .collect()
+    let sums = increments.iter();
+    sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone())).collect()
 }
 
 /// Returns the sorted set of a key, and the one that is set aside.
 fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
     let expired = content.object().and_then(|object| object.expired.as_ref());
     content.part().into_iter().chain(expired.and_then(|expired| expired.content.part()))
+}
+
+/// Returns the string and the fields with sums, also those that are set aside.
+fn scalars(object: &Object) -> impl Iterator<Item = NamedScalar<'_>> {
+    object.with_expired().flat_map(|part| {
+        std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(part.part().into_iter().flat_map(counters))
+    })
+}
+
+fn counters(fields: &Fields) -> impl Iterator<Item = NamedScalar<'_>> {
+    fields.counters().map(|(name, scalar)| (Some(name), scalar))
 }

@@ -101,7 +101,7 @@ impl Cluster {
         }
     }
 
-    fn increment(&mut self) -> String {
+    fn step(&mut self) -> String {
         let site = self.rng.usize(..SITES);
         if self.rng.u8(..10) < 4 { self.deliver(site) } else { self.operate(site) }
     }
@@ -290,7 +290,7 @@ fn counters_show_what_their_history_says_and_sites_converge() {
         let mut cluster = Cluster::new(seed);
         let mut story = Vec::new();
         for _ in 0..cluster.rng.usize(5..60) {
-            story.push(cluster.increment());
+            story.push(cluster.step());
             let result = cluster.check();
             assert!(result.is_ok(), "seed {seed}: {}\n{}", result.unwrap_err(), story.join("\n"));
         }
@@ -307,7 +307,7 @@ fn counters_show_what_their_history_says_and_sites_converge() {
 fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
     for seed in 0..300 {
         let mut cluster = Cluster::new(seed);
-        (0..40).for_each(|_| _ = cluster.increment());
+        (0..40).for_each(|_| _ = cluster.step());
         cluster.seal(0);
         // The frames that site 0 has applied, in the order of its log.
         let source = &cluster.sites[0].store;

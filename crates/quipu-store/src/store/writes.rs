@@ -152,7 +152,7 @@ impl Store {
         // No expiry needs the times of older changes any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
-        self.incarnations.forget_times(needed.saturating_sub(TIMES));
+        self.incarnations.times.forget(needed.saturating_sub(TIMES));
         due.len()
     }
 
@@ -217,7 +217,7 @@ impl Store {
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
         self.replay.track_increment(key, || by.clone());
-        self.keys.increment(self.me, key, by, (&self.incarnations, self.format));
+        self.keys.increment(key, by, &self.incarnations, self.format);
         self.notify(key);
     }
 
@@ -225,7 +225,7 @@ impl Store {
     #[inline]
     pub(crate) fn quick_increment(&mut self, key: &[u8], by: i64) -> Option<i64> {
         self.before_change(key);
-        let sum = self.keys.quick_increment(self.me, key, by)?;
+        let sum = self.keys.quick_increment(key, by)?;
         self.replay.track_increment(key, || by.into());
         if self.is_observed() {
             self.notify(key);

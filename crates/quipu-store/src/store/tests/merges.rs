@@ -26,7 +26,7 @@ fn a_merge_gives_the_same_content_as_the_frames() {
     let (mut keys, mut inexact) = (0, 0);
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
-        let mut story: Vec<String> = (0..cluster.rng.usize(5..60)).map(|_| cluster.increment()).collect();
+        let mut story: Vec<String> = (0..cluster.rng.usize(5..60)).map(|_| cluster.step()).collect();
         (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.seal(site));
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
