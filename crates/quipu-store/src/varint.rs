@@ -24,6 +24,16 @@ pub(crate) fn read(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
+/// Takes a number from the beginning of bytes that this store has encoded. Invalid ones are read as 0.
+#[inline]
+pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
+    if let [byte @ ..128, rest @ ..] = *bytes {
+        *bytes = rest;
+        return u64::from(*byte);
+    }
+    read(bytes).unwrap_or(0)
+}
+
 /// Maps small numbers of both signs to small ones without a sign.
 pub(crate) const fn folded(number: i64) -> u64 {
     (number << 1 ^ number >> 63).cast_unsigned()

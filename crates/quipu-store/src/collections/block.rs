@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use std::ops::Range;
 
 use crate::causal::{Dot, Incarnation};
-use crate::varint::{folded, unfolded, write};
+use crate::varint::{folded, take, unfolded, write};
 
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
 pub(crate) const COPIED: usize = 16;
@@ -190,7 +190,10 @@ impl<V: Packed> Block<V> {
         for (name, mut value) in std::mem::take(self).iter() {
             change(name, &mut value);
             if !value.is_vacant() {
-                self.append(name, &value);
+                // The block may become too large.
+                let pack = |origin: &Origin, bytes: &mut Vec<u8>| value.pack(origin, bytes);
+                let is_put = self.put_with(self.size()..self.size(), name, value.origin(), usize::MAX, pack);
+                debug_assert!(is_put, "the value has an encoding");
             }
         }
     }
@@ -209,13 +212,6 @@ impl<V: Packed> Block<V> {
         self.bytes = bytes.into();
     }
 
-    /// Adds an entry, even if the block becomes too large.
-    fn append(&mut self, name: &[u8], value: &V) {
-        let pack = |origin: &Origin, bytes: &mut Vec<u8>| value.pack(origin, bytes);
-        let is_there = self.put_with(self.size()..self.size(), name, value.origin(), usize::MAX, pack);
-        debug_assert!(is_there, "the value has an encoding");
-    }
-
     /// Puts an entry in place of another one, or of nothing. Returns false and changes nothing if the value has no encoding, or
     /// the block would become too large.
     pub(crate) fn put(&mut self, place: Range<usize>, name: &[u8], value: &V) -> bool {
@@ -229,7 +225,7 @@ impl<V: Packed> Block<V> {
     /// Does the same with a value that `pack` encodes. The block may have `max` bytes. A new one has the origin `first`.
     pub(crate) fn put_with(
         &mut self,
-        place: Range<usize>,
+        mut place: Range<usize>,
         name: &[u8],
         first: Origin,
         max: usize,
@@ -246,10 +242,9 @@ impl<V: Packed> Block<V> {
         let (value, head) = bytes.split_at(length);
         if self.is_empty() {
             self.bytes = origin.encoded().into();
-            self.replace(self.size()..self.size(), [head, name, value]);
-        } else {
-            self.replace(place, [head, name, value]);
+            place = self.size()..self.size();
         }
+        self.replace(place, [head, name, value]);
         true
     }
 
@@ -338,29 +333,6 @@ impl Origin {
 fn write_head(bytes: &mut Vec<u8>, name: &[u8], form: u8, length: usize) {
     write(bytes, (name.len() as u64) << FORM_BITS | u64::from(form));
     write(bytes, length as u64);
-}
-
-/// Takes a number from the beginning of the bytes.
-#[inline]
-pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
-    if let [byte @ ..128, rest @ ..] = *bytes {
-        *bytes = rest;
-        return u64::from(*byte);
-    }
-    take_long(bytes)
-}
-
-fn take_long(bytes: &mut &[u8]) -> u64 {
-    let (mut number, mut shift) = (0, 0);
-    while let Some((byte, rest)) = bytes.split_first() {
-        *bytes = rest;
-        number |= u64::from(byte & 127) << shift;
-        if *byte < 128 {
-            break;
-        }
-        shift += 7;
-    }
-    number
 }
 
 fn take_length(bytes: &mut &[u8]) -> usize {

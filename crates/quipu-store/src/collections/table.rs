@@ -214,11 +214,7 @@ mod tests {
             assert_eq!(table.len(), map.len());
         }
         let all: BTreeMap<_, _> = table.iter().map(|(name, value)| (name.to_vec(), *value)).collect();
-        assert!(
-            all.iter()
-                .map(|(name, value)| (&name[..], value))
-                .eq(map.iter().map(|(name, value)| (&name[..], value)))
-        );
+        assert_eq!(all, map);
     }
 
     #[test]

@@ -18,10 +18,10 @@ use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
 use super::spec::Shards::{All, ByCursor, Concat, Random, Sum};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
-use crate::protocol::{Failure, Output, Result};
+use crate::protocol::{Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT};
 use crate::store::scripts::ScriptSource::{Function, Hash, Text};
 use crate::types::counter::commands as counter;
-use crate::types::counter::commands::{once, sources, windows};
+use crate::types::counter::commands::{once, windows};
 use crate::types::hash::commands as hash;
 use crate::types::hll::commands as hll;
 use crate::types::list::commands as list;
@@ -104,8 +104,8 @@ const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("mset", -3, GROW).keys(1, -1, 2, REPLACES).event('$', "set").doc("(key value)...", "Writes several strings"), OnKeys(string::mset)),
     (Spec::new("msetnx", -3, GROW).keys(1, -1, 2, CREATES).home().event('$', "set").doc("(key value)...", "Writes strings if all keys are new"), OnKeys(string::msetnx)),
     (Spec::new("setnx", 3, GROW | QUICK).key(1, CREATES).home().event('$', "set").doc("key value", "Writes a string if the key is new"), OnKeys(string::setnx)),
-    (Spec::new("setex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key seconds value", "Writes a string with a TTL"), OnKeys(string::setex)),
-    (Spec::new("psetex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key ms value", "Writes a string with a TTL"), OnKeys(string::psetex)),
+    (Spec::new("setex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key seconds value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, SECONDS, "setex", out))),
+    (Spec::new("psetex", 4, GROW | CONSTANT).key(1, REPLACES).event('$', "set").doc("key ms value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, MILLIS, "psetex", out))),
     (Spec::new("append", 3, GROW | QUICK).key(1, INSERTS).event('$', "append").doc("key value", "Extends a string"), OnKeys(string::append)),
     (Spec::new("strlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts a string's bytes"), OnKeys(string::strlen)),
     (Spec::new("getrange", 4, READ).key(1, READS).doc("key start end", "Reads part of a string"), OnKeys(string::getrange)),
@@ -143,14 +143,14 @@ const SETS: &[(Spec, Handler)] = &[
     (Spec::new("srandmember", -2, READ).key(1, READS).doc("key [count]", "Samples members"), OnKeys(set::srandmember)),
     (Spec::new("smove", 4, WRITE | FAST).key(1, TAKES).key(2, INSERTS).event('s', "sadd").or_event(options::smove_event)
         .doc("source destination member", "Transfers a member"), OnKeys(set::smove)),
-    (Spec::new("sinter", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the intersection"), OnKeys(set::sinter)),
-    (Spec::new("sunion", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the union"), OnKeys(set::sunion)),
-    (Spec::new("sdiff", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the difference"), OnKeys(set::sdiff)),
+    (Spec::new("sinter", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the intersection"), OnKeys(|store, args, out| set::reply_with_set(&set::intersection(store, args)?, out))),
+    (Spec::new("sunion", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the union"), OnKeys(|store, args, out| set::reply_with_set(&set::union(store, args)?, out))),
+    (Spec::new("sdiff", -2, READ).keys(1, -1, 1, READS).doc("key...", "Lists the difference"), OnKeys(|store, args, out| set::reply_with_set(&set::difference(store, args)?, out))),
     (Spec::new("sinterstore", -3, GROW).key(1, UPDATES).keys(2, -1, 1, READS).event('s', "sinterstore")
-        .doc("destination key...", "Stores the intersection"), OnKeys(set::sinterstore)),
-    (Spec::new("sunionstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).event('s', "sunionstore").doc("destination key...", "Stores the union"), OnKeys(set::sunionstore)),
+        .doc("destination key...", "Stores the intersection"), OnKeys(|store, args, out| set::store_result(store, args, set::intersection, out))),
+    (Spec::new("sunionstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).event('s', "sunionstore").doc("destination key...", "Stores the union"), OnKeys(|store, args, out| set::store_result(store, args, set::union, out))),
     (Spec::new("sdiffstore", -3, GROW).key(1, REPLACES).keys(2, -1, 1, READS).event('s', "sdiffstore")
-        .doc("destination key...", "Stores the difference"), OnKeys(set::sdiffstore)),
+        .doc("destination key...", "Stores the difference"), OnKeys(|store, args, out| set::store_result(store, args, set::difference, out))),
     (Spec::new("sintercard", -3, READ).search(Counted(1), READS).doc("numkeys key... [LIMIT limit]", "Counts the intersection"), OnKeys(set::sintercard)),
     (Spec::new("sscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the members"), OnKeys(set::sscan)),
 ];
@@ -248,8 +248,8 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
         .doc("key min max", "Removes a range of scores"), OnKeys(|store, args, out| remove_range(store, args, By::Score, out))),
     (Spec::new("zremrangebylex", 4, WRITE | REMOVES).key(1, DELETES).event('z', "zremrangebylex")
         .doc("key min max", "Removes a range of names"), OnKeys(|store, args, out| remove_range(store, args, By::Name, out))),
-    (Spec::new("zpopmin", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmin").doc("key [count]", "Takes the lowest members"), OnKeys(zset::zpopmin)),
-    (Spec::new("zpopmax", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmax").doc("key [count]", "Takes the highest members"), OnKeys(zset::zpopmax)),
+    (Spec::new("zpopmin", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmin").doc("key [count]", "Takes the lowest members"), OnKeys(|store, args, out| zset::pop(store, args, false, out))),
+    (Spec::new("zpopmax", -2, WRITE | FAST).key(1, TAKES).pops(|_| "ZADD").event('z', "zpopmax").doc("key [count]", "Takes the highest members"), OnKeys(|store, args, out| zset::pop(store, args, true, out))),
     (Spec::new("zmpop", -4, WRITE).search(Counted(1), TAKES).pops(|_| "ZADD").event('z', "zpopmin").or_event(options::zmpop_event)
         .doc("numkeys key... MIN|MAX [COUNT count]", "Takes from one of several sorted sets"), OnKeys(zset::zmpop)),
     (Spec::new("bzpopmin", -3, WRITE | NO_SCRIPT | FAST).keys(1, -2, 1, TAKES).pops(|_| "ZADD").blocks(SortedSet).event('z', "zpopmin")
@@ -378,14 +378,14 @@ const KEYS: &[(Spec, Handler)] = &[
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),
     (Spec::new("exists", -2, READ | FAST | NO_TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Counts existing keys"), OnKeys(keys::exists)),
     (Spec::new("type", 2, READ | QUICK | NO_TOUCH).key(1, INSPECTS).doc("key", "Names a key's type"), OnKeys(keys::type_of)),
-    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(expiry::expire)),
-    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(expiry::pexpire)),
-    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(expiry::expireat)),
-    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(expiry::pexpireat)),
-    (Spec::new("ttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in seconds"), OnKeys(expiry::ttl)),
-    (Spec::new("pttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in ms"), OnKeys(expiry::pttl)),
-    (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(expiry::expiretime)),
-    (Spec::new("pexpiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in ms"), OnKeys(expiry::pexpiretime)),
+    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
+    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
+    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
+    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
+    (Spec::new("ttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS, out))),
+    (Spec::new("pttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS, out))),
+    (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS_AT, out))),
+    (Spec::new("pexpiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS_AT, out))),
     (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
     (Spec::new("scan", -2, READ).shards(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
     (Spec::new("keys", 2, READ).shards(Concat).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
@@ -424,7 +424,7 @@ const MEMORY: &[(Spec, Handler)] = &[
 const QUIPU: &[(Spec, Handler)] = &[
     (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).event('$', "incrby").doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
     (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home().event('$', "set")
-        .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(sources::from)),
+        .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
     (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::only_asks).event('h', "hincrby")
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])

@@ -10,8 +10,8 @@ use crate::protocol::{Arguments, Failure, Null, OK, OptionParser, Output, Result
 use crate::store::Store;
 use crate::types::hll::commands::add_registers;
 use crate::types::hll::sketch_of;
-use crate::types::list::writes::push_elements;
-use crate::types::set::writes::add_members;
+use crate::types::list::commands::push_elements;
+use crate::types::set::commands::add_members;
 use crate::types::stock::writes::renew_stock;
 use crate::types::stream::PlainStream;
 use crate::types::stream::writes::{new_birth, write_stream};
@@ -144,6 +144,12 @@ mod tests {
         }
     }
 
+    /// Copies a key to another store with `DUMP` and `RESTORE`.
+    fn transfer(from: &mut Store, to: &mut Store, key: &str) {
+        let reply = call(to, &[b"RESTORE", key.as_bytes(), b"0", &payload(from, key)]);
+        assert_eq!(reply, Reply::Status("OK".into()));
+    }
+
     /// A key of each type, and a command that reads it.
     const KEYS: [(&str, &str); 9] = [
         ("SET string text", "GET string"),
@@ -167,11 +173,7 @@ mod tests {
         for (write, read) in keys {
             say(&mut paris, &write);
             let key = read.split(' ').nth(1).unwrap();
-            let payload = payload(&mut paris, key);
-            assert_eq!(
-                call(&mut tokyo, &[b"RESTORE", key.as_bytes(), b"0", &payload]),
-                Reply::Status("OK".into())
-            );
+            transfer(&mut paris, &mut tokyo, key);
             assert_eq!(say(&mut tokyo, read), say(&mut paris, read), "{write}");
             assert_eq!(say(&mut tokyo, &format!("TYPE {key}")), say(&mut paris, &format!("TYPE {key}")));
         }
@@ -192,8 +194,7 @@ mod tests {
         ] {
             say(&mut paris, write);
         }
-        let payload = payload(&mut paris, "s");
-        assert_eq!(call(&mut tokyo, &[b"RESTORE", b"s", b"0", &payload]), Reply::Status("OK".into()));
+        transfer(&mut paris, &mut tokyo, "s");
         for read in
             ["XINFO STREAM s FULL", "XPENDING s g", "XREADGROUP GROUP g c STREAMS s >", "XADD s 5-4 a 6"]
         {
@@ -207,8 +208,7 @@ mod tests {
         (1..=200).for_each(|n| _ = say(&mut paris, &format!("XADD s {n}-0 a 1")));
         say(&mut paris, "XGROUP CREATE s g 0");
         say(&mut paris, "XREADGROUP GROUP g c STREAMS s >");
-        let payload = payload(&mut paris, "s");
-        assert_eq!(call(&mut tokyo, &[b"RESTORE", b"s", b"0", &payload]), Reply::Status("OK".into()));
+        transfer(&mut paris, &mut tokyo, "s");
         assert_eq!(say(&mut tokyo, "XPENDING s g"), say(&mut paris, "XPENDING s g"));
         // One change for each entry, and a few for the group.
         assert!(tokyo.last_number() < 210, "{}", tokyo.last_number());

@@ -1,26 +1,8 @@
 //! `EXPIRE` and other commands for expiries.
 
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{
-    Arguments, Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, Unit, integer, is, reply,
-};
+use crate::protocol::{Arguments, Failure, Output, Result, Unit, integer, is, reply};
 use crate::store::{Store, Ttl, real_expiry};
-
-pub(crate) fn expire(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, args, SECONDS, "expire", out)
-}
-
-pub(crate) fn pexpire(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, args, MILLIS, "pexpire", out)
-}
-
-pub(crate) fn expireat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, args, SECONDS_AT, "expireat", out)
-}
-
-pub(crate) fn pexpireat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_expiry(store, args, MILLIS_AT, "pexpireat", out)
-}
 
 /// Conditions of `EXPIRE`.
 #[derive(Default)]
@@ -42,8 +24,7 @@ impl Conditions {
                 () if is(option, "gt") => &mut conditions.later,
                 () if is(option, "lt") => &mut conditions.earlier,
                 () => {
-                    let option = String::from_utf8_lossy(option);
-                    return Err(Failure::unsupported_option(&option));
+                    return Err(format!("ERR Unsupported option {}", String::from_utf8_lossy(option)).into());
                 }
             };
             *condition = true;
@@ -67,7 +48,8 @@ impl Conditions {
     }
 }
 
-fn set_expiry(
+/// `EXPIRE` and its relatives. `command` is the name for errors.
+pub(crate) fn expire(
     store: &mut Store,
     args: Arguments<'_>,
     unit: Unit,
@@ -90,25 +72,9 @@ pub(crate) fn persist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     reply(out, store.persist(args[0]))
 }
 
-pub(crate) fn ttl(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, args, SECONDS, out)
-}
-
-pub(crate) fn pttl(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, args, MILLIS, out)
-}
-
-pub(crate) fn expiretime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, args, SECONDS_AT, out)
-}
-
-pub(crate) fn pexpiretime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_ttl(store, args, MILLIS_AT, out)
-}
-
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
-fn reply_with_ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
+pub(crate) fn ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
     let answer: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,
         Ttl::Never => -1,

@@ -10,8 +10,8 @@ use crate::protocol::{
 };
 use crate::store::{Store, real_expiry};
 use crate::types::hll::commands::add_registers;
-use crate::types::list::writes::push_elements;
-use crate::types::set::writes::add_members;
+use crate::types::list::commands::push_elements;
+use crate::types::set::commands::add_members;
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
 use crate::types::stream::writes::write_stream;
 use crate::types::string::Rule;

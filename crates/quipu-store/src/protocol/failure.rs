@@ -48,7 +48,7 @@ impl Failure {
 
     pub(crate) fn unknown_subcommand(command: &str, name: &[u8]) -> Self {
         let name = printable(&name[..name.len().min(REPEATED)]);
-        Self(Cow::Owned(format!("ERR unknown subcommand '{name}'. Try {command} HELP.")))
+        format!("ERR unknown subcommand '{name}'. Try {command} HELP.").into()
     }
 
     pub(crate) fn wrong_subcommand(command: &str, name: &[u8]) -> Self {
@@ -59,19 +59,15 @@ impl Failure {
     }
 
     pub(crate) fn unknown_option(command: &str, option: &[u8]) -> Self {
-        Self(Cow::Owned(format!("ERR Unrecognized {command} option '{}'", printable(option))))
+        format!("ERR Unrecognized {command} option '{}'", printable(option)).into()
     }
 
     pub(crate) fn no_group(text: fmt::Arguments<'_>) -> Self {
-        Self(Cow::Owned(format!("NOGROUP {}", printable(text.to_string().as_bytes()))))
-    }
-
-    pub(crate) fn unsupported_option(option: &str) -> Self {
-        Self(Cow::Owned(format!("ERR Unsupported option {option}")))
+        format!("NOGROUP {}", printable(text.to_string().as_bytes())).into()
     }
 
     pub(crate) fn expire_time(name: &str) -> Self {
-        Self(Cow::Owned(format!("ERR invalid expire time in '{name}' command")))
+        format!("ERR invalid expire time in '{name}' command").into()
     }
 
     pub(crate) fn unknown_command(name: &[u8], args: &[&[u8]]) -> Self {
@@ -84,7 +80,7 @@ impl Failure {
             repeated.extend(["'", &printable(rest), "' "]);
         }
         let name = printable(&name[..name.len().min(REPEATED)]);
-        Self(Cow::Owned(format!("ERR unknown command '{name}', with args beginning with: {repeated}")))
+        format!("ERR unknown command '{name}', with args beginning with: {repeated}").into()
     }
 }
 

@@ -24,5 +24,5 @@ pub use glob::fits;
 pub(crate) use output::text_of;
 pub use output::{Output, Recording, Replies, Reply, play};
 pub(crate) use random::{Random, distinct_indexes};
-pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_fields, write_map};
+pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map};
 pub(crate) use scan::{Scan, Scanned};

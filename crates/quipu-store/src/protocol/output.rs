@@ -182,29 +182,6 @@ impl Output for Replies {
     }
 }
 
-/// One call of an [`Output`].
-#[derive(Serialize, Deserialize)]
-enum ReplyPart<'a> {
-    Status(&'a str),
-    Error(&'a str),
-    Integer(i64),
-    Bulk(#[serde(with = "serde_bytes")] &'a [u8]),
-    Null,
-    NullArray,
-    Array(usize),
-    Map(usize),
-    Set(usize),
-    Pairs(usize),
-    Pair,
-    Number(&'a str),
-    Streams(usize),
-    Stream,
-    // Format 6.
-    Boolean(bool),
-    BigNumber(&'a str),
-    Verbatim([u8; 3], #[serde(with = "serde_bytes")] &'a [u8]),
-}
-
 /// Replies as bytes, which another site can [play].
 #[derive(Clone, Debug, Default)]
 pub struct Recording(pub Vec<u8>, Room);
@@ -236,7 +213,11 @@ impl Recording {
 
     fn add(&mut self, part: &ReplyPart<'_>) {
         let end = self.0.len()
-            + if let ReplyPart::Bulk(value) | ReplyPart::Verbatim(_, value) = part { value.len() } else { 0 };
+            + if let ReplyPart::Bulk { bytes } | ReplyPart::Verbatim { bytes, .. } = part {
+                bytes.len()
+            } else {
+                0
+            };
         if self.is_full() || matches!(self.1, Room::Until(limit) if end > limit && !self.0.is_empty()) {
             self.1 = Room::Exceeded;
             return;
@@ -248,27 +229,7 @@ impl Recording {
 
 /// Records and plays each method of [`Output`] as one [`ReplyPart`].
 macro_rules! recorded {
-    ($($method:ident($($arg:ident: $type:ty),*) => $part:ident $(($($field:ident),*))?,)*) => {
-        impl Output for Recording {
-            fn is_full(&self) -> bool {
-                self.1 == Room::Exceeded
-            }
-
-            $(fn $method(&mut self, $($arg: $type),*) {
-                self.add(&ReplyPart::$part $(($($field),*))?);
-            })*
-        }
-
-        /// Writes the replies of a [`Recording`]. Damaged bytes end it.
-        pub fn play(mut recording: &[u8], out: &mut dyn Output) {
-            while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
-                match part {
-                    $(ReplyPart::$part $(($($field),*))? => out.$method($($arg),*),)*
-                }
-                recording = rest;
-            }
-        }
-    };
+    ($($method:ident($($arg:ident: $type:ty),*) => $part:ident $(($($field:ident),*))?,)*) => {};
 }
 
 recorded! {
@@ -289,4 +250,58 @@ recorded! {
     boolean(value: bool) => Boolean(value),
     big_number(digits: &str) => BigNumber(digits),
     verbatim(format: [u8; 3], text: &[u8]) => Verbatim(format, text),
+}
+
+/// Defines `ReplyPart` with a variant for each listed method of [`Output`], and the code that records and plays these calls.
+macro_rules! reply_parts {
+    ($($variant:ident = $method:ident($($(#[$serde:meta])* $arg:ident: $type:ty),*),)*) => {
+        /// One call of an [`Output`].
+        #[derive(Serialize, Deserialize)]
+        enum ReplyPart<'a> {
+            $($variant { $($(#[$serde])* $arg: $type),* },)*
+        }
+
+        #[expect(clippy::extra_unused_lifetimes, reason = "only some methods take a reference")]
+        impl Output for Recording {
+            fn is_full(&self) -> bool {
+                self.1 == Room::Exceeded
+            }
+
+            $(fn $method<'a>(&mut self, $($arg: $type),*) {
+                self.add(&ReplyPart::$variant { $($arg),* });
+            })*
+        }
+
+        /// Writes the replies of a [`Recording`]. Damaged bytes end it.
+        pub fn play(mut recording: &[u8], out: &mut dyn Output) {
+            while let Ok((part, rest)) = postcard::take_from_bytes(recording) {
+                match part {
+                    $(ReplyPart::$variant { $($arg),* } => out.$method($($arg),*),)*
+                }
+                recording = rest;
+            }
+        }
+    };
+}
+
+// Frames contain the place of a part in this list, so a new one goes to the end.
+reply_parts! {
+    Status = status(text: &'a str),
+    Error = error(text: &'a str),
+    Integer = integer(value: i64),
+    Bulk = bulk(#[serde(with = "serde_bytes")] bytes: &'a [u8]),
+    Null = null(),
+    NullArray = null_array(),
+    Array = array(length: usize),
+    Map = map(pairs: usize),
+    Set = set(length: usize),
+    Pairs = pairs(pairs: usize),
+    Pair = pair(),
+    Number = number(text: &'a str),
+    Streams = streams(streams: usize),
+    Stream = stream(),
+    // Format 6.
+    Boolean = boolean(value: bool),
+    BigNumber = big_number(digits: &'a str),
+    Verbatim = verbatim(format: [u8; 3], #[serde(with = "serde_bytes")] bytes: &'a [u8]),
 }

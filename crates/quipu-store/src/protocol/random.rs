@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::args::{Arguments, integer, is};
 use super::failure::{Failure, Result};
 use super::output::Output;
-use super::reply::ToReply;
+use super::reply::{ToReply, write_entries};
 
 /// Maximum random entries with repetitions that a client may request.
 const REPETITIONS: i64 = 10_000_000;
@@ -58,13 +58,12 @@ impl Random {
         Ok(Self { count, with_values })
     }
 
-    /// Replies with some of `len` entries. `entry` returns the one at an index, and `write` writes its value.
-    pub(crate) fn reply<'a, V>(
+    /// Writes some of `len` entries. `entry` returns the name and the value at an index.
+    pub(crate) fn write<'a, V: ToReply>(
         &self,
         len: usize,
         rng: &mut fastrand::Rng,
         entry: impl Fn(usize) -> Option<(&'a [u8], V)>,
-        write: impl Fn(V, &mut dyn Output),
         out: &mut dyn Output,
     ) {
         let Some(count) = self.count else {
@@ -75,23 +74,8 @@ impl Random {
         // Repetitions are not bounded by the key, so they are drawn while the reply is written.
         let distinct = if count < 0 { Vec::new() } else { distinct_indexes(len, wanted, rng) };
         let repeated = if count < 0 && len > 0 { wanted } else { 0 };
-        if self.with_values {
-            out.pairs(distinct.len() + repeated);
-        } else {
-            out.array(distinct.len() + repeated);
-        }
+        let count = distinct.len() + repeated;
         let indexes = distinct.into_iter().chain((0..repeated).map(|_| rng.usize(..len)));
-        for (name, value) in indexes.filter_map(entry) {
-            if out.is_full() {
-                return;
-            }
-            if self.with_values {
-                out.pair();
-            }
-            out.bulk(name);
-            if self.with_values {
-                write(value, out);
-            }
-        }
+        write_entries(count, indexes.filter_map(entry), self.with_values, out);
     }
 }

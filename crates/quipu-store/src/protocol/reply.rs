@@ -32,6 +32,32 @@ pub(crate) fn write_fields(out: &mut dyn Output, fields: &[(&str, &dyn ToReply)]
     }
 }
 
+/// Writes `count` names, or pairs of a name and its value.
+pub(crate) fn write_entries<'a>(
+    count: usize,
+    entries: impl IntoIterator<Item = (&'a [u8], impl ToReply)>,
+    with_values: bool,
+    out: &mut dyn Output,
+) {
+    if with_values {
+        out.pairs(count);
+    } else {
+        out.array(count);
+    }
+    for (name, value) in entries {
+        if out.is_full() {
+            return;
+        }
+        if with_values {
+            out.pair();
+            out.bulk(name);
+            value.write_to(out);
+        } else {
+            out.bulk(name);
+        }
+    }
+}
+
 /// A short text that is no byte string.
 pub(crate) struct Status(pub(crate) &'static str);
 

@@ -11,7 +11,7 @@ use super::replies::LuaReply;
 use super::{Caller, Gauges};
 use crate::command::CommandSpec;
 use crate::database::RESERVED;
-use crate::protocol::Output;
+use crate::protocol::{Output, ToReply};
 use crate::store::scripts::ScriptFlags;
 
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
@@ -128,13 +128,8 @@ impl<'a> Context<'a> {
     fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
         let command = CommandSpec::find(args);
         let publishes = command.is_none() && args[0].eq_ignore_ascii_case(b"publish");
-        let max = self
-            .caller
-            .store()
-            .scripts
-            .max_memory()
-            .unwrap_or(usize::MAX)
-            .clamp(memory, memory.saturating_mul(MAX_GROWTH));
+        let max = self.caller.store().scripts.max_memory().unwrap_or(usize::MAX);
+        let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
             return Err(Error::end("the script writes too much and was stopped"));
         }
@@ -164,11 +159,10 @@ impl<'a> Context<'a> {
 
     /// Returns the memory of the process, or that of the pending changes if the host cannot measure it.
     fn memory(&mut self) -> usize {
-        let allocated = self.gauges.and_then(|gauges| gauges.allocated);
-        allocated.map_or_else(
-            || self.caller.store().outbox.unsent_memory(),
-            |allocated| usize::try_from(allocated()).unwrap_or(0),
-        )
+        match self.gauges.and_then(|gauges| gauges.allocated) {
+            Some(allocated) => usize::try_from(allocated()).unwrap_or(0),
+            None => self.caller.store().outbox.unsent_memory(),
+        }
     }
 
     fn refusal(&self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
@@ -205,9 +199,7 @@ impl<'a> Context<'a> {
         match (&*name, args) {
             (b"time", [_]) => {
                 let now = self.caller.store().now();
-                out.array(2);
-                out.bulk((now / 1000).to_string().as_bytes());
-                out.bulk((now % 1000 * 1000).to_string().as_bytes());
+                ((now / 1000).to_string(), (now % 1000 * 1000).to_string()).write_to(out);
             }
             (b"ping", [_]) => out.status("PONG"),
             (b"ping" | b"echo", [_, text]) => out.bulk(text),

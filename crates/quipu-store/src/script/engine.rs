@@ -3,11 +3,11 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use quipu_lua::{Machine, Program, Table, Value};
+use quipu_lua::{Machine, Program, Value};
 
 use super::registry::Registry;
 use super::{MEMORY, library};
-use crate::protocol::Failure;
+use crate::protocol::Result;
 use crate::store::scripts::{Hash, ScriptFlags};
 
 /// Maximum compiled programs. All are dropped when there are more.
@@ -92,12 +92,7 @@ impl Engine {
 
 impl Parts {
     /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
-    fn program(
-        &mut self,
-        hash: &Hash,
-        text: &[u8],
-        is_library: bool,
-    ) -> Result<(Program, ScriptFlags), Failure> {
+    fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<(Program, ScriptFlags)> {
         if let Some(known) = self.programs.get(&(*hash, is_library)) {
             return Ok(known.clone());
         }
@@ -114,8 +109,7 @@ impl Parts {
         } else {
             self.machine.compile(text, name)
         };
-        let program =
-            program.map_err(|problem| Failure::from(format!("ERR Error compiling {kind}: {problem}")))?;
+        let program = program.map_err(|error| format!("ERR Error compiling {kind}: {error}"))?;
         self.programs.insert((*hash, is_library), (program.clone(), flags));
         Ok((program, flags))
     }
@@ -125,7 +119,7 @@ impl Parts {
     }
 
     /// Chooses the next script, and returns its flags. Fails with the error reply.
-    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<ScriptFlags, Failure> {
+    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<ScriptFlags> {
         let (program, flags) = self.program(hash, text, false)?;
         self.next = Some(program);
         Ok(flags)
@@ -140,9 +134,11 @@ impl Parts {
     }
 
     fn set_args(&self, keys: &[&[u8]], args: &[&[u8]]) {
-        let globals = self.machine.globals();
+        let maker = self.machine.maker();
         for (name, args) in self.names.iter().zip([keys, args]) {
-            globals.set(name.clone(), Value::Table(self.list(args)));
+            let table = maker.table(args.len(), 0);
+            args.iter().for_each(|arg| table.push(maker.text(arg)));
+            self.machine.globals().set(name.clone(), Value::Table(table));
         }
     }
 
@@ -153,7 +149,7 @@ impl Parts {
         name: Option<&str>,
         (keys, args): (&[&[u8]], &[&[u8]]),
         seed: u64,
-    ) -> Result<(), Failure> {
+    ) -> Result {
         let (program, _) = self.program(hash, text, true)?;
         self.set_args(keys, args);
         let name = name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes()));
@@ -166,14 +162,5 @@ impl Parts {
     /// Returns the registry for the next library.
     pub(super) fn registry(&self) -> Registry {
         Registry::new(self.machine.globals().clone(), self.names.clone(), self.redis.clone())
-    }
-
-    fn list(&self, args: &[&[u8]]) -> Table {
-        let maker = self.machine.maker();
-        let table = maker.table(args.len(), 0);
-        for arg in args {
-            table.push(maker.text(arg));
-        }
-        table
     }
 }

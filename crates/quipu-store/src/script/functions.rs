@@ -36,18 +36,17 @@ fn name_of(text: &[u8]) -> Result<String> {
     let (engine, mut name) = (args.next().unwrap_or_default(), None);
     for arg in args {
         let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
-        let (_, value) =
-            value.ok_or_else(|| Failure::from(format!("ERR Invalid metadata value given: {arg}")))?;
+        let (_, value) = value.ok_or_else(|| format!("ERR Invalid metadata value given: {arg}"))?;
         if name.replace(value.to_owned()).is_some() {
             return Err(Failure::new("ERR Invalid metadata value, name argument was given multiple times"));
         }
     }
     let name = name.ok_or(Failure::new("ERR Library name was not given"))?;
     if !is_name(&name) {
-        return Err(Failure::from(format!("ERR {NAME}")));
+        return Err(format!("ERR {NAME}").into());
     }
     if !engine.eq_ignore_ascii_case("lua") {
-        return Err(Failure::from(format!("ERR Engine '{engine}' not found")));
+        return Err(format!("ERR Engine '{engine}' not found").into());
     }
     Ok(name)
 }
@@ -64,9 +63,10 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
         [name, options @ ..] if is(name, "list") => list_libraries(store, options, out),
         _ => {
             let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default()).into_owned();
-            Err(Failure::from(format!(
+            Err(format!(
                 "ERR unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP."
-            )))
+            )
+            .into())
         }
     };
     if let Err(failure) = result {
@@ -77,12 +77,12 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
 fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn Output) -> Result {
     if let Some(option) = options.iter().find(|option| !is(option, "replace")) {
         let option = String::from_utf8_lossy(option);
-        return Err(Failure::from(format!("ERR Unknown option given: {option}")));
+        return Err(format!("ERR Unknown option given: {option}").into());
     }
     store.require(FORMAT, "functions")?;
     let name = name_of(text)?;
     if options.is_empty() && store.libraries().all().contains_key(&name) {
-        return Err(Failure::from(format!("ERR Library '{name}' already exists")));
+        return Err(format!("ERR Library '{name}' already exists").into());
     }
     let new = [(name, Library { functions: functions_in(store, text)?, code: text.to_vec() })];
     check_functions(store, &new)?;
@@ -103,7 +103,7 @@ fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dy
     for code in codes {
         let name = name_of(&code)?;
         if !(flushes || replaces) && store.libraries().all().contains_key(&name) {
-            return Err(Failure::from(format!("ERR Library {name} already exists")));
+            return Err(format!("ERR Library {name} already exists").into());
         }
         new.push((name, Library { functions: functions_in(store, &code)?, code }));
     }
@@ -124,7 +124,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     let mut names = new.iter().flat_map(|(_, library)| &library.functions).map(|function| &function.name);
     let is_taken = |name: &&String| others.clone().any(|other| other.name.eq_ignore_ascii_case(name));
     match names.find(is_taken) {
-        Some(name) => Err(Failure::from(format!("ERR Function {name} already exists"))),
+        Some(name) => Err(format!("ERR Function {name} already exists").into()),
         None => Ok(()),
     }
 }
@@ -143,17 +143,17 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
     engine.begin_library((&hash(text), text), None, (&[], &[]), store.rng.u64(..))?;
     let mut script = Script::new(engine, String::new(), ScriptFlags::default(), true)?;
     script.state.registry = Some(script.engine.registry());
-    let problem = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO)
-    {
-        Ok(true) => None,
-        Ok(false) => Some("ERR FUNCTION LOAD timeout".to_owned()),
-        Err(error) => Some(library::error_text(&error)),
+    let error = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO) {
+        Ok(true) => {
+            let functions = script.state.registry.take().map(|mut all| std::mem::take(&mut all.functions));
+            return functions
+                .filter(|all| !all.is_empty())
+                .ok_or(Failure::new("ERR No functions registered"));
+        }
+        Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
+        Err(error) => library::error_text(&error),
     };
-    if let Some(problem) = problem {
-        return Err(Failure::from(format!("ERR Error registering functions: {problem}")));
-    }
-    let functions = script.state.registry.take().map(|mut registry| std::mem::take(&mut registry.functions));
-    functions.filter(|found| !found.is_empty()).ok_or(Failure::new("ERR No functions registered"))
+    Err(format!("ERR Error registering functions: {error}").into())
 }
 
 fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result {

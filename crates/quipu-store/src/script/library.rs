@@ -3,6 +3,7 @@
 use quipu_lua::{Call, Error, Machine, Native, Value};
 
 use super::context::REPL_ALL;
+use super::replies::text_field;
 use crate::store::scripts::hash;
 
 pub(super) const NOT_LOADING: &str =
@@ -67,7 +68,7 @@ static FUNCTIONS: &[Native] = &[
         let text = single(call)?;
         let text = text.strip_prefix(b"-").unwrap_or(&text);
         let code: &[u8] = if text.contains(&b' ') { b"" } else { b"ERR " };
-        give_field(call, b"err", &[code, text].concat());
+        call.give(text_field(&call.maker(), b"err", &[code, text].concat()));
         Ok(())
     }),
     Native::new("replicate_commands", |call| {
@@ -80,14 +81,12 @@ static FUNCTIONS: &[Native] = &[
         }
         let text = call.get(0).to_bytes().unwrap_or_default();
         call.spend(HASHING * (text.len() + 64));
-        let hash = hash(&text);
-        let hash = call.maker().text(&hash);
-        call.give(hash);
+        call.give(call.maker().text(&hash(&text)));
         Ok(())
     }),
     Native::new("status_reply", |call| {
         let text = single(call)?;
-        give_field(call, b"ok", &text);
+        call.give(text_field(&call.maker(), b"ok", &text));
         Ok(())
     }),
 ];
@@ -137,12 +136,8 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let name = maker.text(b"redis");
     globals.set(name.clone(), Value::Table(redis.clone()));
     let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
-    for table in [&meta, globals, machine.strings(), &shown]
-        .into_iter()
-        .chain(libraries.iter().filter_map(Value::table))
-    {
-        table.fix();
-    }
+    let own = [&meta, globals, machine.strings(), &shown];
+    own.into_iter().chain(libraries.iter().filter_map(Value::table)).for_each(quipu_lua::Table::fix);
     // Only one of the two is a global variable at a time.
     machine.keep(Value::Table(redis.clone()));
     machine.keep(Value::Table(shown.clone()));
@@ -151,9 +146,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
 
 /// Returns an error with a code, as commands raise it.
 pub(super) fn plain(call: &Call<'_>, text: &str) -> Error {
-    let table = call.maker().table(0, 1);
-    table.set(call.maker().text(b"err"), call.maker().text(text.as_bytes()));
-    Error::new(Value::Table(table))
+    Error::new(text_field(&call.maker(), b"err", text.as_bytes()))
 }
 
 /// Returns the only argument.
@@ -162,13 +155,6 @@ fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
         Value::Text(text) if call.len() == 1 => Ok(text.bytes().to_vec()),
         _ => Err(plain(call, "ERR wrong number or type of arguments")),
     }
-}
-
-/// Gives a table with one field.
-fn give_field(call: &mut Call<'_>, name: &[u8], text: &[u8]) {
-    let table = call.maker().table(0, 1);
-    table.set(call.maker().text(name), call.maker().text(text));
-    call.give(table);
 }
 
 /// Returns the error reply for an error that the script with this name has not caught.

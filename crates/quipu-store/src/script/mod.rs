@@ -76,8 +76,7 @@ pub trait Caller {
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output);
 
     /// Executes another command, if scripts can call it. Returns false otherwise.
-    fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        let _ = (args, out);
+    fn call_other(&mut self, _args: &[&[u8]], _out: &mut dyn Output) -> bool {
         false
     }
 
@@ -182,13 +181,10 @@ impl Script {
             ScriptSource::Function => Failure::new("ERR Bad number of keys provided"),
             ScriptSource::Text | ScriptSource::Hash => Failure::NOT_INTEGER,
         })?;
-        if count < 0 {
-            return Err(Failure::new("ERR Number of keys can't be negative"));
-        }
-        let (keys, rest) = usize::try_from(count)
-            .ok()
-            .and_then(|count| rest.split_at_checked(count))
-            .ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
+        let count =
+            usize::try_from(count).map_err(|_| Failure::new("ERR Number of keys can't be negative"))?;
+        let too_many = Failure::new("ERR Number of keys can't be greater than number of args");
+        let (keys, rest) = rest.split_at_checked(count).ok_or(too_many)?;
         if source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
@@ -244,11 +240,8 @@ impl Script {
         let progress = self.advance(caller, steps + SLICE, begin);
         if matches!(progress, Ok(true)) {
             let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
-            reply(
-                self.engine.machine.results().first(),
-                Types { is_resp3: self.state.is_resp3, are_all_known },
-                out,
-            );
+            let types = Types { is_resp3: self.state.is_resp3, are_all_known };
+            reply(self.engine.machine.results().first(), types, out);
         }
         self.time += now().saturating_sub(begin);
         match progress {

@@ -11,6 +11,8 @@ use crate::store::scripts::{LibraryFunction, bit_of};
 /// Maximum number of bytes of the names and descriptions of a library's functions.
 const MAX_BYTES: usize = 4 << 20;
 
+const REGISTER: &str = "redis.register_function";
+
 /// The functions of a library, and the global variables that it sees.
 pub(super) struct Registry {
     globals: Table,
@@ -68,18 +70,16 @@ impl Registry {
         let fail = |text: &str| plain(call, &format!("ERR {text}"));
         let callbacks = self.callbacks.as_ref().ok_or_else(|| plain(call, NOT_LOADING))?;
         let (function, callback) = match (call.len(), call.get(0)) {
-            (1, Value::Table(options)) => named(call, options).map_err(fail)?,
+            (1, Value::Table(options)) => named(call, options).map_err(|text| fail(&text))?,
             (1, _) => {
                 return Err(fail(
                     "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).",
                 ));
             }
             (2, name) => {
-                let name = text(call, name)
-                    .ok_or_else(|| fail("first argument to redis.register_function must be a string"))?;
-                let callback = function(call.get(1));
-                let callback = callback
-                    .ok_or_else(|| fail("second argument to redis.register_function must be a function"))?;
+                let wrong = |place, kind| fail(&format!("{place} argument to {REGISTER} must be a {kind}"));
+                let name = text(call, name).ok_or_else(|| wrong("first", "string"))?;
+                let callback = function(call.get(1)).ok_or_else(|| wrong("second", "function"))?;
                 (LibraryFunction { name, ..LibraryFunction::default() }, callback)
             }
             _ => return Err(fail("wrong number of arguments to redis.register_function")),
@@ -105,39 +105,24 @@ impl Registry {
 }
 
 /// Reads the named arguments of `redis.register_function`.
-fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), &'static str> {
-    let (mut found, mut name, mut callback) = (LibraryFunction::default(), None, None);
+fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), String> {
+    let mut found = LibraryFunction::default();
+    let (mut name, mut callback) = (None, None);
     for (key, value) in options.entries() {
-        match text(call, &key).as_deref() {
-            Some("function_name") => {
-                let text = text(call, &value);
-                name = Some(
-                    text.ok_or("function_name argument given to redis.register_function must be a string")?,
-                );
-            }
-            Some("description") => {
-                let text = text(call, &value);
-                let text =
-                    text.ok_or("description argument given to redis.register_function must be a string")?;
-                found.description = Some(text);
-            }
-            Some("callback") => {
-                let function = function(&value);
-                callback = Some(
-                    function
-                        .ok_or("callback argument given to redis.register_function must be a function")?,
-                );
-            }
-            Some("flags") => {
-                let Value::Table(flags) = &value else {
-                    return Err(
-                        "flags argument to redis.register_function must be a table representing function flags",
-                    );
-                };
+        let key = text(call, &key).unwrap_or_default();
+        let wrong = |kind: &str| format!("{key} argument given to {REGISTER} must be a {kind}");
+        match &*key {
+            "function_name" => name = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
+            "description" => found.description = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
+            "callback" => callback = Some(function(&value).ok_or_else(|| wrong("function"))?),
+            "flags" => {
+                let flags = value.table().ok_or_else(|| {
+                    format!("flags argument to {REGISTER} must be a table representing function flags")
+                })?;
                 call.spend(64 * flags.len());
                 found.flags = flags_in(flags).ok_or("unknown flag given")?;
             }
-            _ => return Err("unknown argument given to redis.register_function"),
+            _ => return Err(format!("unknown argument given to {REGISTER}")),
         }
     }
     found.name = name.ok_or("redis.register_function must get a function name argument")?;

@@ -91,13 +91,7 @@ impl LuaReply {
             Kind::Map => b"map",
             Kind::Set => b"set",
         };
-        Value::Table(self.field(name, Value::Table(table)))
-    }
-
-    fn field(&self, name: &[u8], value: Value) -> Table {
-        let table = self.maker.table(0, 1);
-        table.set(self.maker.text(name), value);
-        table
+        field(&self.maker, name, Value::Table(table))
     }
 
     fn begin(&mut self, kind: Kind, missing: usize) {
@@ -120,20 +114,30 @@ impl LuaReply {
     }
 }
 
+/// Returns a table with one field.
+fn field(maker: &Maker, name: &[u8], value: Value) -> Value {
+    let table = maker.table(0, 1);
+    table.set(maker.text(name), value);
+    Value::Table(table)
+}
+
+/// Returns a table with one field that is a text, which is how scripts see errors and statuses.
+pub(super) fn text_field(maker: &Maker, name: &[u8], text: &[u8]) -> Value {
+    field(maker, name, maker.text(text))
+}
+
 impl Output for LuaReply {
     fn is_full(&self) -> bool {
         self.is_full
     }
 
     fn status(&mut self, text: &str) {
-        let table = self.field(b"ok", self.maker.text(text.as_bytes()));
-        self.push(Value::Table(table));
+        self.push(text_field(&self.maker, b"ok", text.as_bytes()));
     }
 
     fn error(&mut self, text: &str) {
         self.is_error = self.open.is_empty();
-        let table = self.field(b"err", self.maker.text(text.as_bytes()));
-        self.push(Value::Table(table));
+        self.push(text_field(&self.maker, b"err", text.as_bytes()));
     }
 
     fn integer(&mut self, value: i64) {
@@ -147,7 +151,7 @@ impl Output for LuaReply {
     }
 
     fn number(&mut self, text: &str) {
-        let number = || Value::Table(self.field(b"double", Value::Number(text.parse().unwrap_or(0.0))));
+        let number = || field(&self.maker, b"double", Value::Number(text.parse().unwrap_or(0.0)));
         let value = if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) };
         self.push(value);
     }

@@ -72,6 +72,13 @@ fn is_behind(dot: Dot, sides: &Sides) -> bool {
     sides.ours.of(dot.incarnation()) < sides.theirs.of(dot.incarnation())
 }
 
+/// Returns true if two runs of changes, each given by its first number and its last change, have a change in common.
+fn overlap((first, last): (u64, Dot), (other_first, other_last): (u64, Dot)) -> bool {
+    last.incarnation() == other_last.incarnation()
+        && other_first <= last.number()
+        && first <= other_last.number()
+}
+
 /// Decodes a `SmallVec` by way of a `Vec`, because it would reserve as much memory as damaged bytes announce.
 fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result<SmallVec<[T; 1]>, D::Error> {
     Vec::deserialize(input).map(|items| items.into_iter().collect())

@@ -15,7 +15,7 @@ use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, Incarnations, Sides};
 use crate::collections::block::COPIED;
 use crate::collections::{Container, Slab};
-use crate::testing::{say, store};
+use crate::testing::{pass, say, store};
 use crate::{Cursor, Receipt, Reply, Store};
 
 /// Texts that stay until a removal has seen them.
@@ -50,39 +50,52 @@ fn write(store: &mut Store, key: &[u8], note: &[u8]) {
 }
 
 /// Exchanges all changes between two sites.
-fn heal(one: &mut Store, other: &mut Store) {
+fn exchange([one, other]: &mut [Store; 2]) {
     let frames: Vec<_> = one.take_frames().collect();
-    for frame in other.take_frames() {
-        assert_eq!(one.receive(&frame.bytes), Ok(Receipt::Applied));
+    assert!(pass(other, one).iter().all(|receipt| *receipt == Receipt::Applied));
+    frames.iter().for_each(|frame| assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied)));
+}
+
+/// Returns a store that is restored from a snapshot in chunks of about `limit` bytes, and the chunks.
+fn restored(source: &Store, limit: usize) -> (Store, Vec<Vec<u8>>) {
+    let me = ReplicaId::new(NodeName::new("restored"), 1);
+    let mut store = Store::restore(me, 3, &source.snapshot_head()).unwrap();
+    let mut chunks = Vec::new();
+    let mut next = Some(Cursor::default());
+    while let Some(from) = next {
+        let chunk;
+        (chunk, next) = source.snapshot_chunk(from, limit);
+        store.add_chunk(&chunk).unwrap();
+        chunks.push(chunk);
     }
-    for frame in frames {
-        assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
-    }
-    assert_eq!(one.dump(), other.dump());
+    (store, chunks)
 }
 
 fn notes(store: &Store, key: &[u8]) -> Vec<String> {
     let part = store.get(key).and_then(|content| content.object()?.part::<Notes>());
     let notes = part.into_iter().flat_map(Notes::iter);
-    let mut notes: Vec<_> = notes.map(|(_, note)| String::from_utf8_lossy(note).into_owned()).collect();
-    notes.sort_unstable();
-    notes
+    super::sorted(notes.map(|(_, note)| String::from_utf8_lossy(note).into_owned()))
 }
 
 #[test]
 fn a_new_type_is_replicated_and_removed() {
-    let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
-    write(&mut paris, b"k", b"seen");
-    heal(&mut paris, &mut tokyo);
-    say(&mut paris, "DEL k");
-    write(&mut tokyo, b"k", b"new");
-    heal(&mut paris, &mut tokyo);
-    assert_eq!(notes(&paris, b"k"), ["new"]);
-    say(&mut tokyo, "SET k text");
-    heal(&mut paris, &mut tokyo);
-    assert_eq!(say(&mut paris, "TYPE k"), Reply::Status("string".into()));
-    say(&mut paris, "DEL k");
-    assert_eq!(paris.keys.remembered(), 0);
+    let heal = |sites: &mut [Store; 2]| {
+        exchange(sites);
+        assert_eq!(sites[0].dump(), sites[1].dump());
+    };
+    let mut sites = ["paris", "tokyo"].map(|name| store(name, 1));
+    write(&mut sites[0], b"k", b"seen");
+    heal(&mut sites);
+    say(&mut sites[0], "DEL k");
+    write(&mut sites[1], b"k", b"new");
+    heal(&mut sites);
+    assert_eq!(notes(&sites[0], b"k"), ["new"]);
+
+    say(&mut sites[1], "SET k text");
+    heal(&mut sites);
+    assert_eq!(say(&mut sites[0], "TYPE k"), Reply::Status("string".into()));
+    say(&mut sites[0], "DEL k");
+    assert_eq!(sites[0].keys.remembered(), 0);
 }
 
 #[test]
@@ -109,17 +122,10 @@ fn snapshots_contain_a_new_type_in_chunks() {
         say(&mut store, &format!("INCR n{number}"));
     }
     _ = store.take_frames().count();
-    let mut snapshot =
-        Store::restore(ReplicaId::new(NodeName::new("tokyo"), 1), 3, &store.snapshot_head()).unwrap();
-    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
-    while let Some(from) = next {
-        let (chunk, after) = store.snapshot_chunk(from, 1000);
-        snapshot.add_chunk(&chunk).unwrap();
-        assert!(snapshot.add_chunk(&chunk[..chunk.len() - 1]).is_err());
-        (next, chunks) = (after, chunks + 1);
-    }
-    assert!(chunks > 10);
+    let (mut snapshot, chunks) = restored(&store, 1000);
+    assert!(chunks.len() > 10);
     assert_eq!(snapshot.dump(), store.dump());
+    assert!(chunks.iter().all(|chunk| snapshot.add_chunk(&chunk[..chunk.len() - 1]).is_err()));
 }
 
 impl Part for Notes {

@@ -1,7 +1,6 @@
 //! `INCR` and related commands. The increments of all sites add up.
 
 pub(crate) mod once;
-pub(crate) mod sources;
 pub(crate) mod windows;
 
 use crate::number::{Number, parse_integer};
@@ -43,9 +42,8 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
 pub(crate) fn whole_sum(shown: Option<&Shown<'_>>, by: i64, failure: Failure) -> Result<i64> {
     let before = match shown {
         None | Some(Shown::Nothing) => Some(Number::ZERO),
-        Some(Shown::Bytes(bytes)) => parse_integer(bytes).map(Number::from),
-        Some(Shown::Text(bytes)) => parse_integer(bytes).map(Number::from),
         Some(Shown::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
+        Some(string) => string.to_bytes().and_then(|bytes| parse_integer(&bytes)).map(Number::from),
     };
     let Some(before) = before else { return Err(failure) };
     let too_large = if before.as_integer().is_some() { Failure::OVERFLOW } else { failure };

@@ -48,6 +48,9 @@ struct Counted {
 /// The increments with one id. Only concurrent ones are kept together.
 type IdIncrements = SmallVec<[Counted; 1]>;
 
+/// Returns the sum of the counter that contains an increment, if there is one.
+type SumOf<'a> = &'a dyn Fn(Dot) -> Option<(usize, u64)>;
+
 /// The known ids of a counter.
 #[derive(Clone)]
 pub(crate) struct Ids {
@@ -87,18 +90,14 @@ impl Ids {
 
     /// Returns the sum of the excluded increments that are part of the counter. `sum_of` returns the sum that contains an increment.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
-        self.totals.iter().fold(Number::ZERO, |all, (incarnation, total)| {
-            let increments =
-                self.excluded.range(Dot::new(*incarnation, 1)..=Dot::new(*incarnation, Dot::PENDING));
+        self.totals.iter().fold(Number::ZERO, |all, (&incarnation, total)| {
+            let own = self.excluded.range(Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING));
             let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
-            let (first, last) =
-                (increments.clone().next().and_then(sum), increments.clone().next_back().and_then(sum));
-            if first.is_some() && first == last {
+            let first = own.clone().next().and_then(sum);
+            if first.is_some() && first == own.clone().next_back().and_then(sum) {
                 return all.plus(total);
             }
-            increments
-                .filter(|increment| sum(*increment).is_some())
-                .fold(all, |all, (_, by)| all.plus(&(*by).into()))
+            own.filter(|one| sum(*one).is_some()).fold(all, |all, (_, by)| all.plus(&(*by).into()))
         })
     }
 
@@ -113,12 +112,7 @@ impl Ids {
     }
 
     /// Forgets the next ids for whose increments `is_over` is true. `sum_of` returns the sum that contains an increment.
-    pub(crate) fn forget(
-        &mut self,
-        now: u64,
-        is_over: &dyn Fn(Dot) -> bool,
-        sum_of: &dyn Fn(Dot) -> Option<(usize, u64)>,
-    ) {
+    pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let (from, end) = (self.examined.0, u32::try_from(self.end()).unwrap_or(u32::MAX));
         let until = from.saturating_add(EXAMINED).min(end);
         for cell in from..until {
@@ -134,11 +128,7 @@ impl Ids {
     }
 
     /// Unites old excluded increments of one sum. Whoever removes one of them removes all. Drops those that are removed.
-    fn unite_excluded(
-        &mut self,
-        is_over: &dyn Fn(Dot) -> bool,
-        sum_of: &dyn Fn(Dot) -> Option<(usize, u64)>,
-    ) {
+    fn unite_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
         for (dot, by) in std::mem::take(&mut self.excluded) {
             let (mut by, sum) = (by, sum_of(dot).filter(|_| is_over(dot)));
@@ -193,10 +183,8 @@ impl Ids {
         let Some((_, increments)) = self.table.at(cell) else { return };
         let (removed, there): (IdIncrements, IdIncrements) =
             increments.iter().copied().partition(|increment| self.is_removed(increment.dot));
-        let others = there
-            .iter()
-            .filter(|increment| !removed.is_empty() || first.is_some_and(|first| first != increment.dot));
-        others.for_each(|increment| self.add_excluded(increment.dot, increment.by));
+        let is_excluded = |one: &&Counted| !removed.is_empty() || first.is_some_and(|first| first != one.dot);
+        there.iter().filter(is_excluded).for_each(|one| self.add_excluded(one.dot, one.by));
     }
 
     /// Adds increments of an id.
@@ -235,10 +223,8 @@ impl Part for Ids {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        let seen = (0..)
-            .zip(author.seen)
-            .filter(|(incarnation, seen)| *incarnation != author.dot.incarnation() && **seen > 0);
-        let seen = seen.map(|(incarnation, seen)| Dot::new(incarnation, *seen));
+        let seen = (0..).zip(author.seen).filter(|(of, seen)| *of != author.dot.incarnation() && **seen > 0);
+        let seen = seen.map(|(of, seen)| Dot::new(of, *seen));
         seen.chain([author.dot]).for_each(|dot| mark(&mut self.removed, dot));
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {

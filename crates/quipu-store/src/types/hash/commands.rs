@@ -155,7 +155,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
     let mut rng = store.rng.clone();
     let fields = store.part::<Fields>(args[0])?;
     let entry = |index| fields?.nth(index, &store.incarnations);
-    random.reply(fields.map_or(0, Fields::len), &mut rng, entry, |value, out| out.bulk(&value), out);
+    random.write(fields.map_or(0, Fields::len), &mut rng, entry, out);
     store.rng = rng;
     Ok(())
 }

@@ -9,8 +9,7 @@ use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Arguments, Failure, OK, Output, Result, reply};
 use crate::store::Store;
-use crate::types::Kind;
-use crate::types::change::Change;
+use crate::types::{Change, Kind};
 
 const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 

@@ -13,7 +13,7 @@ use quipu_rdb::write_sketch;
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
-use super::{ApplyContext, NoChange, Part, is_behind};
+use super::{ApplyContext, NoChange, Part, is_behind, overlap};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Known, Sides};
 use crate::collections::Container;
 
@@ -60,11 +60,7 @@ impl Share {
     /// Returns what remains after the removals of a store that knows at most as many additions of this share.
     fn merged(&self, other: &Shares, known: &Known) -> Option<Self> {
         // After a flush, a share begins with the first addition that the flush had not seen.
-        let overlaps = |same: &&Self| {
-            same.last.incarnation() == self.last.incarnation()
-                && same.first <= self.last.number()
-                && self.first <= same.last.number()
-        };
+        let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         match other.0.iter().find(overlaps) {
             Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
             None => (!known.has(self.last)).then(|| self.clone()),

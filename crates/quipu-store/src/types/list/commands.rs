@@ -2,17 +2,20 @@
 
 use std::ops::Range;
 
-use super::List;
-use super::position::Position;
-use super::writes::{cut_elements, insert_between, push_elements, put_elements};
+use serde_bytes::Bytes;
+
+use super::position::{Position, Step, mark_of};
+use super::{List, ListChange};
 use crate::database::key_at;
 use crate::format::LISTS;
+use crate::keyspace::Content;
 use crate::protocol::{
     Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
     index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
     unlimited,
 };
 use crate::store::Store;
+use crate::types::{AnyChange, Change};
 
 const ZERO_RANK: Failure = Failure::new(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
@@ -28,7 +31,7 @@ pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&
 }
 
 /// Removes elements from an end of a list. Returns them in the order in which they were taken.
-pub(crate) fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
+fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
     let Some(list) = store.part::<List>(key).ok().flatten() else { return Vec::new() };
     let (len, count) = (list.len(), count.min(list.len()));
     let range = if is_head { 0..count } else { len - count..len };
@@ -57,7 +60,7 @@ fn index_in(list: &List, index: i64) -> Option<usize> {
 }
 
 /// Parses the name of an end. Returns true for the head.
-pub(crate) fn is_head(arg: &[u8]) -> Result<bool> {
+fn is_head(arg: &[u8]) -> Result<bool> {
     choice(arg, &[("left", true), ("right", false)]).ok_or(Failure::SYNTAX)
 }
 
@@ -120,7 +123,7 @@ pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     let index = index_in(list, integer(args[1])?);
     let position = index.and_then(|index| list.position(index));
     let position = position.ok_or(Failure::new("ERR index out of range"))?;
-    put_elements(store, key, vec![(position, value)]);
+    put_element(store, key, position, value);
     reply(out, OK)
 }
 
@@ -195,7 +198,7 @@ pub(crate) fn rpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn Ou
 }
 
 /// Moves an element from an end of a list to an end of another one.
-pub(crate) fn shift(
+fn shift(
     store: &mut Store,
     args: Arguments<'_>,
     (from_head, to_head): (bool, bool),
@@ -287,4 +290,41 @@ pub(crate) fn brpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
 pub(crate) fn blmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     seconds(args[0])?;
     lmpop(store, &args[1..], out)
+}
+
+/// Adds elements at an end of a list, in the order of the list.
+pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
+    let end = store.keys.content(key).and_then(Content::part::<List>).and_then(|list| list.end_step(is_head));
+    let (author, number) = next_step(store);
+    let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
+    let values = values.iter().map(|value| Bytes::new(value)).collect();
+    store.change(&part(key, ListChange::Push { is_head, time, values }));
+}
+
+/// Adds an element between two neighbours.
+fn insert_between(store: &mut Store, key: &[u8], left: &Position, right: &Position, value: &[u8]) {
+    let (author, number) = next_step(store);
+    put_element(store, key, Position::between(left, right, author, number), value);
+}
+
+fn put_element(store: &mut Store, key: &[u8], at: Position, value: &[u8]) {
+    store.change(&part(key, ListChange::Put { time: store.now(), values: vec![(at, Bytes::new(value))] }));
+}
+
+/// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
+fn cut_elements(store: &mut Store, key: &[u8], ranges: Vec<(Position, Option<Position>)>) {
+    if ranges.is_empty() {
+        store.notify(key);
+    } else {
+        store.change(&part(key, ListChange::Cut(ranges)));
+    }
+}
+
+/// Returns the mark of this incarnation, and the least number of its next change.
+fn next_step(store: &Store) -> (u32, i64) {
+    (mark_of(store.id()), (store.last_number() + 1).cast_signed())
+}
+
+fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
+    Change::Part { key: Bytes::new(key), change: AnyChange::List(change) }
 }

@@ -4,7 +4,6 @@
 
 pub(crate) mod commands;
 pub(crate) mod position;
-pub(crate) mod writes;
 
 use std::ops::Range;
 

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use serde_bytes::Bytes;
+
 use super::Members;
-use super::writes::{add_members, remove_members};
+use crate::keyspace::Content;
 use crate::protocol::{
-    Arguments, Failure, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
+    Arguments, Failure, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
 use crate::store::Store;
+use crate::types::Change;
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
 pub(crate) const SMALLER: usize = 8;
@@ -104,8 +107,8 @@ pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     if args.len() > 2 {
         return Err(Failure::SYNTAX);
     }
-    let entry = |index| Some((set?.nth(index)?, ()));
-    Random::parse(&args[1..], "")?.reply(set.map_or(0, Members::len), &mut rng, entry, |(), _| {}, out);
+    let entry = |index| Some((set?.nth(index)?, Null));
+    Random::parse(&args[1..], "")?.write(set.map_or(0, Members::len), &mut rng, entry, out);
     store.rng = rng;
     Ok(())
 }
@@ -128,7 +131,7 @@ pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 /// Combines sets. The result is sorted.
 type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<&'a [u8]>>;
 
-fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     let (mut union, mut sorted) = (Vec::new(), 0);
     for key in keys {
         union.append(&mut names(store.part::<Members>(key)?));
@@ -141,7 +144,7 @@ fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     Ok(distinct(union))
 }
 
-fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     Ok(distinct(common(store, keys)?.collect()))
 }
 
@@ -154,7 +157,7 @@ fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &
     Ok(members.filter(move |member| sets.iter().all(|set| set.contains(member))))
 }
 
-fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
+pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
     let (mut difference, mut removed) = (names(store.part::<Members>(keys[0])?), BTreeSet::new());
     for key in &keys[1..] {
         // Each key costs time in proportion to its own size at most.
@@ -169,7 +172,7 @@ fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "a command returns this")]
-fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> Result {
+pub(crate) fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> Result {
     out.set(members.len());
     for member in members {
         member.write_to(out);
@@ -178,7 +181,12 @@ fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> Result {
 }
 
 /// Replaces the content of the first key with a combination of the others.
-fn store_result(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &mut dyn Output) -> Result {
+pub(crate) fn store_result(
+    store: &mut Store,
+    args: Arguments<'_>,
+    combine: Combine,
+    out: &mut dyn Output,
+) -> Result {
     let members: Vec<_> = combine(store, &args[1..])?.into_iter().map(<[u8]>::to_vec).collect();
     if store.keys.table().find(args[0]).is_some() {
         store.clear(args[0]);
@@ -188,30 +196,6 @@ fn store_result(store: &mut Store, args: Arguments<'_>, combine: Combine, out: &
         add_members(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
     }
     reply(out, members.len())
-}
-
-pub(crate) fn sunion(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_set(&union(store, args)?, out)
-}
-
-pub(crate) fn sinter(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_set(&intersection(store, args)?, out)
-}
-
-pub(crate) fn sdiff(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply_with_set(&difference(store, args)?, out)
-}
-
-pub(crate) fn sunionstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store_result(store, args, union, out)
-}
-
-pub(crate) fn sinterstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store_result(store, args, intersection, out)
-}
-
-pub(crate) fn sdiffstore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    store_result(store, args, difference, out)
 }
 
 pub(crate) fn sintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -224,4 +208,22 @@ pub(crate) fn sintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
         _ => return Err(Failure::SYNTAX),
     };
     reply(out, common(store, keys)?.take(unlimited(limit)).count())
+}
+
+/// Adds members to a set. Adding known ones again protects them from concurrent removals, and is no change for
+/// clients that watch the key.
+pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
+    let set = store.get(key).and_then(Content::part::<Members>);
+    let are_known = set.is_some_and(|set| members.iter().all(|member| set.contains(member)));
+    let members = members.iter().map(|member| Bytes::new(member)).collect();
+    store.make(&Change::Add { key: Bytes::new(key), members });
+    if !are_known {
+        store.notify(key);
+    }
+}
+
+/// Removes members from a set.
+fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
+    let members = members.iter().map(|member| Bytes::new(member)).collect();
+    store.change(&Change::Remove { key: Bytes::new(key), members });
 }

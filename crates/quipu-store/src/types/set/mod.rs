@@ -1,7 +1,6 @@
 //! The members of a set. A removal affects only the additions that its author had seen, so a concurrent addition wins.
 
 pub(crate) mod commands;
-pub(crate) mod writes;
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -42,12 +42,10 @@ pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         [action, _, count, site] if is(action, "give") => {
             let (count, site) = (units(count)?, std::str::from_utf8(site).unwrap_or_default());
             if site == store.id().node.as_str() {
-                return Err(Failure::from(format!(
-                    "ERR {site} is this site: name the one that gets the units"
-                )));
+                return Err(format!("ERR {site} is this site: name the one that gets the units").into());
             }
             if stock.here < count {
-                return Err(Failure::from(format!("ERR this site has only {} to give", stock.here)));
+                return Err(format!("ERR this site has only {} to give", stock.here).into());
             }
             if linked_directory(store, site).is_none() {
                 return Err(Failure::new("ERR no linked site has this name: QUIPU.MEMBERS lists the sites"));

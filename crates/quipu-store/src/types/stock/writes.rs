@@ -103,9 +103,9 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
         |part: &StockPart| !part.generation.is_empty() || other_sites(store).any(|site| site == part.site);
     let is_elsewhere = |part: &StockPart| part.count > 0 && !store.directories.is_own(part.directory);
     match parts.valid.iter().find(|part| is_elsewhere(part) && is_part(part)) {
-        Some(StockPart { site, .. }) => Err(Failure::from(format!(
+        Some(StockPart { site, .. }) => Err(format!(
             "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
-        ))),
+        ).into()),
         None => Ok(()),
     }
 }

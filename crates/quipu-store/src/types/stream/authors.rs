@@ -150,11 +150,9 @@ impl Stream {
             return self.undelivered(group).count();
         }
         let index = self.authors.index.get_or_init(|| Box::new(Index::of(&self.entries)));
-        let later = self.authors.spans.iter().map(|Span { incarnation, .. }| {
-            index.dots.count(
-                key(*incarnation, group.delivered_of(*incarnation).saturating_add(1)),
-                key(*incarnation, u64::MAX),
-            )
+        let later = self.authors.spans.iter().map(|&Span { incarnation, .. }| {
+            let next = group.delivered_of(incarnation).saturating_add(1);
+            index.dots.count(key(incarnation, next), key(incarnation, u64::MAX))
         });
         let shared =
             index.shared.iter().filter_map(|id| self.entries.at(id)).filter(|entry| !group.has(entry));

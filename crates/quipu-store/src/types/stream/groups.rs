@@ -122,9 +122,8 @@ impl Group {
 
     /// Returns the consumers, each with the time at which it was there last.
     pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], u64)> {
-        self.consumers
-            .iter()
-            .map(|(name, named)| (&name[..], named.iter().map(|(_, time)| *time).max().unwrap_or(0)))
+        let latest = |named: &[(Dot, u64)]| named.iter().map(|(_, time)| *time).max().unwrap_or(0);
+        self.consumers.iter().map(move |(name, named)| (&name[..], latest(named)))
     }
 
     pub(crate) fn has_consumer(&self, name: &[u8]) -> bool {
@@ -184,14 +183,9 @@ impl Group {
         if progress.turn > self.turn {
             (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
         }
-        let numbers = progress
-            .numbers
-            .iter()
-            .filter_map(|(incarnation, number)| Some((incarnations.find(*incarnation)?, *number)));
+        let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((incarnations.find(*id)?, *last)));
         let numbers: BTreeMap<Incarnation, u64> = ordered::collect(numbers);
-        for incarnation in (0..incarnations.all_known().len())
-            .filter_map(|incarnation| Incarnation::try_from(incarnation).ok())
-        {
+        for incarnation in (0..=Incarnation::MAX).take(incarnations.all_known().len()) {
             let seen = if incarnation == author.dot.incarnation() {
                 author.dot.number()
             } else {
@@ -240,11 +234,12 @@ impl Groups {
 
     /// Changes a group, if it exists.
     pub(super) fn change(&mut self, name: &[u8], birth: u64, change: impl FnOnce(&mut Group)) {
-        self.change_named(name, |named| {
-            if let Some(group) = named.iter_mut().find(|group| group.birth == birth) {
-                change(group);
-            }
-        });
+        self.change_named(name, |named| _ = named.iter_mut().find(|group| group.birth == birth).map(change));
+    }
+
+    /// Changes each group with a name, whatever its birth is.
+    fn change_each(&mut self, name: &[u8], change: impl FnMut(&mut Group)) {
+        self.change_named(name, |named| named.iter_mut().for_each(change));
     }
 
     /// Changes the groups with a name, and updates the totals.
@@ -402,18 +397,12 @@ impl Stream {
             GroupChange::End => {
                 self.groups.change_named(name, |named| named.retain(|group| !author.has_seen(group.dot)));
             }
-            GroupChange::Acknowledge(ids) => self.groups.change_named(name, |named| {
-                for group in named {
-                    for id in ids {
-                        group.pending.acknowledge(*id, author);
-                    }
-                }
+            GroupChange::Acknowledge(ids) => self.groups.change_each(name, |group| {
+                ids.iter().for_each(|id| group.pending.acknowledge(*id, author));
             }),
-            GroupChange::Leave(consumer) => self.groups.change_named(name, |named| {
-                for group in named {
-                    group.leave(consumer, author);
-                }
-            }),
+            GroupChange::Leave(consumer) => {
+                self.groups.change_each(name, |group| group.leave(consumer, author))
+            }
             GroupChange::Begin { is_new, first, progress } => {
                 if progress.turn == 0 && self.groups.get(name, birth).is_none() {
                     self.groups.put(Group::new(name, birth, author.dot));

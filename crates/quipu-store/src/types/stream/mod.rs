@@ -24,11 +24,10 @@ use smallvec::SmallVec;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
 use crate::causal::{Author, Dot, Incarnations};
-use crate::collections::block::take;
 use crate::collections::chunk::{Element, Write};
 use crate::collections::{Container, Sequence};
 use crate::ordered;
-use crate::varint::write;
+use crate::varint::{take, write};
 use authors::Authors;
 use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
@@ -154,10 +153,9 @@ impl Stream {
 
     /// Returns the same entries with their places.
     fn elements_after(&self, place: Arrival) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
-        let punctual = self
-            .entries
-            .from(place.top)
-            .filter(move |entry| entry.compare(&place.top).is_gt() && arrival(entry) == 0);
+        let is_punctual =
+            move |entry: &Element<'_, Added>| entry.compare(&place.top).is_gt() && arrival(entry) == 0;
+        let punctual = self.entries.from(place.top).filter(is_punctual);
         let mut punctual =
             punctual.map(|entry| (Arrival { top: entry.position(), number: 0 }, entry)).peekable();
         let late = self.late.seek(move |late| late.position() <= place);

@@ -11,10 +11,9 @@ use smallvec::SmallVec;
 use super::id::{Added, Id};
 use super::id_set::IdSet;
 use crate::causal::{Author, Dot};
-use crate::collections::block::take;
 use crate::collections::chunk::{Element, Write};
 use crate::collections::{Container, Sequence};
-use crate::varint::write;
+use crate::varint::{take, write};
 
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq)]

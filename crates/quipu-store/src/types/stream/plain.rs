@@ -1,7 +1,5 @@
 //! A stream without anything that depends on its site, for `COPY`, `RENAME`, `DUMP` and `RESTORE`.
 
-use serde_bytes::Bytes;
-
 use super::groups::Group;
 use super::id::{Arrival, Id};
 use super::{Entry, Stream};
@@ -9,7 +7,7 @@ use crate::collections::Container;
 
 pub(crate) struct PlainStream<'a> {
     /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.
-    pub(super) entries: Vec<(Id, Vec<&'a Bytes>)>,
+    pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
     pub(super) last: Id,
     pub(super) added: u64,
     pub(super) removed: Id,
@@ -17,7 +15,7 @@ pub(crate) struct PlainStream<'a> {
 }
 
 pub(super) struct PlainGroup<'a> {
-    pub(super) name: &'a Bytes,
+    pub(super) name: &'a [u8],
     pub(super) birth: u64,
     /// The number of entries up to the place of the group.
     pub(super) delivered: usize,
@@ -25,9 +23,9 @@ pub(super) struct PlainGroup<'a> {
     pub(super) last: Id,
     pub(super) read: Option<u64>,
     /// The consumers, each with the time at which it was there last.
-    pub(super) consumers: Vec<(&'a Bytes, u64)>,
+    pub(super) consumers: Vec<(&'a [u8], u64)>,
     /// The pending entries: consumer, time, id and number of deliveries.
-    pub(super) pending: Vec<(&'a Bytes, u64, Id, u64)>,
+    pub(super) pending: Vec<(&'a [u8], u64, Id, u64)>,
 }
 
 impl Stream {
@@ -35,12 +33,22 @@ impl Stream {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
         for (place, entry) in self.elements_after(Arrival::default()) {
             let Entry { id, texts } = self.entry(&entry);
-            entries.push((id, texts.into_iter().map(Bytes::new).collect()));
+            entries.push((id, texts));
             places.push(place);
         }
         let groups = self.groups.all().map(|group| {
             let start = self.start_of(group);
-            group.plain(places.partition_point(|place| *place <= start))
+            let pending = group.pending.from(Id::MIN).map(|one| (one.consumer, one.time, one.id, one.count));
+            PlainGroup {
+                name: &group.name,
+                birth: group.birth,
+                delivered: places.partition_point(|place| *place <= start),
+                first: group.first,
+                last: group.last,
+                read: group.read,
+                consumers: group.consumers().collect(),
+                pending: pending.collect(),
+            }
         });
         let (added, removed) = self.history();
         PlainStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
@@ -88,26 +96,10 @@ impl Stream {
     }
 }
 
-impl Group {
-    fn plain(&self, delivered: usize) -> PlainGroup<'_> {
-        let pending = self.pending.from(Id::MIN);
-        PlainGroup {
-            name: Bytes::new(&self.name),
-            birth: self.birth,
-            delivered,
-            first: self.first,
-            last: self.last,
-            read: self.read,
-            consumers: self.consumers().map(|(name, time)| (Bytes::new(name), time)).collect(),
-            pending: pending.map(|one| (Bytes::new(one.consumer), one.time, one.id, one.count)).collect(),
-        }
-    }
-}
-
 impl<'a> PlainStream<'a> {
     /// Returns the stream of a dump, whose groups get this birth.
     pub(crate) fn of_dump(dump: &'a quipu_rdb::Stream, birth: u64) -> Self {
-        let (mut texts, mut entries) = (dump.texts.iter().map(Bytes::new), Vec::new());
+        let (mut texts, mut entries) = (dump.texts.iter(), Vec::new());
         for (entry, count) in &dump.entries {
             entries.push((id(*entry), texts.by_ref().take(*count).collect()));
         }
@@ -115,17 +107,17 @@ impl<'a> PlainStream<'a> {
         let group = |group: &'a quipu_rdb::Group| {
             let (place, consumers) = (id(group.last), &group.consumers);
             // What a consumer has given back has none. It stays pending, so that others can claim it.
-            let name = |at: Option<usize>| Bytes::new(at.map_or(&[][..], |at| &consumers[at].0));
+            let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
             let pending =
                 group.pending.iter().map(|one| (name(one.consumer), one.time, id(one.id), one.count));
             PlainGroup {
-                name: Bytes::new(&group.name),
+                name: &group.name,
                 birth,
                 delivered: entries.partition_point(|(id, _)| *id <= place),
                 first: if place > last { place } else { Id::MIN },
                 last: place,
                 read: group.read,
-                consumers: consumers.iter().map(|(name, time)| (Bytes::new(name), *time)).collect(),
+                consumers: consumers.iter().map(|(name, time)| (&name[..], *time)).collect(),
                 pending: pending.collect(),
             }
         };

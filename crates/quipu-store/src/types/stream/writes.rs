@@ -7,8 +7,7 @@ use super::groups::{GroupChange, Progress};
 use super::id::{Id, site_mark};
 use super::plain::PlainStream;
 use crate::store::Store;
-use crate::types::AnyChange;
-use crate::types::change::Change;
+use crate::types::{AnyChange, Change};
 
 /// Adds an entry: names and values by turns.
 pub(crate) fn add_entry(store: &mut Store, key: &[u8], id: Id, texts: &[&[u8]]) {
@@ -26,7 +25,7 @@ pub(crate) fn set_last_id(store: &mut Store, key: &[u8], id: Id, added: Option<u
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
 
-/// Changes the consumer group with a name and a [birth](crate::types::Group::birth).
+/// Changes the consumer group with a name and a [birth](super::groups::Group::birth).
 pub(crate) fn change_group(store: &mut Store, key: &[u8], name: &[u8], birth: u64, change: GroupChange<'_>) {
     change_stream(store, key, StreamChange::Group { name: Bytes::new(name), birth, change });
 }
@@ -52,7 +51,7 @@ pub(crate) fn mark_of_ids(store: &Store) -> u64 {
 pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PlainStream<'_>) {
     let mut numbers = vec![store.last_number()];
     for (id, texts) in &stream.entries {
-        add_entry(store, key, *id, &texts.iter().map(|text| &text[..]).collect::<Vec<_>>());
+        add_entry(store, key, *id, texts);
         numbers.push(store.last_number());
     }
     set_last_id(store, key, stream.last, Some(stream.added), Some(stream.removed));
@@ -70,7 +69,7 @@ pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PlainStream<'
             (consumer, time, together.iter().map(|(_, _, id, count)| (*id, *count)).collect())
         });
         for (consumer, time, entries) in pending.chain(consumers) {
-            let take = GroupChange::Take { consumer, time, entries, progress: None };
+            let take = GroupChange::Take { consumer: Bytes::new(consumer), time, entries, progress: None };
             change_group(store, key, group.name, group.birth, take);
         }
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::value::Write;
-use super::{More, Scalar, is_seen_dot};
+use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, Incarnations, Known, Settled, Sides};
 
 /// The change of one bit.
@@ -49,7 +49,7 @@ impl Bits {
     fn change(&mut self, author: &Author<'_>, at: u32, digit: Digit, writes: impl Iterator<Item = Dot>) {
         mark(&mut self.latest, author.dot);
         let here = self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).copied();
-        let seen: SmallVec<[(u32, Dot); 1]> = here.filter(|(_, dot)| is_seen_dot(author, *dot)).collect();
+        let seen: SmallVec<[(u32, Dot); 1]> = here.filter(|(_, dot)| is_seen(author, *dot)).collect();
         seen.iter().for_each(|one| _ = self.ones.remove(one));
         if digit == Digit::One {
             self.ones.insert((at, author.dot));
@@ -66,7 +66,7 @@ impl Bits {
 
     /// Returns true if the author had seen all old changes. Otherwise its change is older than them, and a snapshot already had it.
     fn is_old_seen(&self, author: &Author<'_>) -> bool {
-        self.marks.iter().all(|mark| is_seen_dot(author, *mark))
+        self.marks.iter().all(|mark| is_seen(author, *mark))
     }
 
     /// Removes everything that the author had seen.
@@ -74,9 +74,9 @@ impl Bits {
         if self.is_old_seen(author) {
             (self.old, self.marks) = (Vec::new(), Vec::new());
         }
-        self.latest.retain(|dot| !is_seen_dot(author, *dot));
-        self.ones.retain(|(_, dot)| !is_seen_dot(author, *dot));
-        self.ends.retain(|(_, dot)| !is_seen_dot(author, *dot));
+        self.latest.retain(|dot| !is_seen(author, *dot));
+        self.ones.retain(|(_, dot)| !is_seen(author, *dot));
+        self.ends.retain(|(_, dot)| !is_seen(author, *dot));
     }
 
     /// Forgets the zeros in written values that are no longer there.
@@ -256,7 +256,7 @@ impl Scalar {
     /// Changes one bit of the string.
     pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, settled: &Settled) {
         let writes: SmallVec<[Dot; 1]> =
-            self.writes().map(|write| write.dot).filter(|dot| is_seen_dot(author, *dot)).collect();
+            self.writes().map(|write| write.dot).filter(|dot| is_seen(author, *dot)).collect();
         let bits = self.more.get_or_insert_default().bits.get_or_insert_default();
         bits.change(author, at, digit, writes.into_iter());
         if settled.is_all() || bits.searched != settled.number() {

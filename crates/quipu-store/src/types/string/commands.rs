@@ -16,8 +16,8 @@ use crate::protocol::{
     index_range, integer, is, reply, unsigned,
 };
 use crate::store::Store;
+use crate::types::Shares;
 use crate::types::counter::tally::Packed;
-use crate::types::hll::Shares;
 
 /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
 fn string_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
@@ -166,15 +166,8 @@ pub(crate) fn setnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, !is_there)
 }
 
-pub(crate) fn setex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_for(store, args, SECONDS, "setex", out)
-}
-
-pub(crate) fn psetex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    set_for(store, args, MILLIS, "psetex", out)
-}
-
-fn set_for(
+/// `SETEX` and `PSETEX`. `command` is the name for errors.
+pub(crate) fn setex(
     store: &mut Store,
     args: Arguments<'_>,
     unit: Unit,

@@ -3,7 +3,7 @@
 use super::{Folded, Increments, More, Scalar, is_replaced, sort};
 use crate::causal::{Dot, Known, Sides};
 use crate::ordered;
-use crate::types::is_behind;
+use crate::types::{is_behind, overlap};
 
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
@@ -12,9 +12,8 @@ impl Scalar {
         let writes = sides.merge(&ours, &theirs, |write| write.dot).into_iter().map(|write| {
             // The other store may have the value, or know that a later write replaces it.
             let same = theirs.iter().find(|same| same.dot == write.dot);
-            same.filter(|same| write.value.is_missing() || is_replaced(same))
-                .map_or(write, |same| same)
-                .clone()
+            let same = same.filter(|same| write.value.is_missing() || is_replaced(same));
+            same.map_or(write, |same| same).clone()
         });
         let mut all = More { writes: writes.collect(), ..More::default() };
         for increments in self.increments().iter().filter(|sum| !is_behind(sum.last, sides)) {
@@ -26,9 +25,8 @@ impl Scalar {
         sort(&mut all.increments);
         all.folded.extend(self.folded().iter().filter(|sum| sum.survives(other, &sides.theirs)).cloned());
         let is_new = |sum: &&Folded| self.folded().iter().all(|known| known.last != sum.last);
-        all.folded.extend(
-            other.folded().iter().filter(is_new).filter(|sum| sum.survives(self, &sides.ours)).cloned(),
-        );
+        let new = other.folded().iter().filter(is_new);
+        all.folded.extend(new.filter(|sum| sum.survives(self, &sides.ours)).cloned());
         if self.bits().is_some() || other.bits().is_some() {
             let [ours, theirs] = [self, other].map(|scalar| scalar.bits().cloned().unwrap_or_default());
             let mut bits = ours.merged(theirs, sides);
@@ -44,8 +42,7 @@ impl Scalar {
         let More { writes, increments, folded, mut bits } = more.map(|more| *more).unwrap_or_default();
         let writes = write.into_iter().chain(writes);
         let (old_writes, writes) = writes.partition(|write| is_old(write.dot));
-        let (old_increments, increments) =
-            increments.into_iter().partition(|increments| is_old(increments.last));
+        let (old_increments, increments) = increments.into_iter().partition(|sum| is_old(sum.last));
         let (old_folded, folded) = folded.into_iter().partition(|folded| is_old(folded.last));
         let old_bits = bits.as_mut().map(|bits| Box::new(bits.split_off(is_old)));
         *self = Self::of(More { writes, increments, folded, bits });
@@ -97,11 +94,7 @@ impl Increments {
     ///
     /// That store keeps no trace of a sum that it has removed entirely. If the sum has grown meanwhile, all of it therefore stays.
     fn merged(&self, other: &Scalar, known: &Known) -> Option<Self> {
-        let overlaps = |same: &&Self| {
-            same.last.incarnation() == self.last.incarnation()
-                && same.first <= self.last.number()
-                && self.first <= same.last.number()
-        };
+        let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         let Some(same) = other.increments().iter().find(overlaps) else {
             return (!known.has(self.last)).then(|| self.clone());
         };
@@ -115,9 +108,6 @@ impl Folded {
     fn survives(&self, other: &Scalar, known: &Known) -> bool {
         !known.has(self.last)
             || other.folded().iter().any(|same| same.last == self.last)
-            || other
-                .increments()
-                .iter()
-                .any(|increments| increments.last == self.last && increments.is_alive())
+            || other.increments().iter().any(|sum| sum.last == self.last && sum.is_alive())
     }
 }

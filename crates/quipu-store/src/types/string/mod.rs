@@ -144,11 +144,11 @@ impl Scalar {
         };
         let is_twice =
             increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
-        if !writes.is_empty() || is_twice || increments.iter().any(|increments| increments.removed.0 > 0) {
+        if !writes.is_empty() || is_twice || increments.iter().any(|sum| sum.removed.0 > 0) {
             return None;
         }
         let folded = folded.iter().map(|sum| Packed::folded(sum.last, sum.total.as_integer()?));
-        let tallies = increments.iter().map(|increments| Packed::new(increments.tally()?)).chain(folded);
+        let tallies = increments.iter().map(|sum| Packed::new(sum.tally()?)).chain(folded);
         tallies.collect::<Option<Tallies>>().filter(|tallies| !tallies.is_empty())
     }
 
@@ -207,7 +207,7 @@ impl Scalar {
         };
         // Readers would otherwise find nothing until the value arrives, and write on top of that.
         let kept =
-            if value.is_missing() { self.take_all(|write| is_seen(author, write)) } else { Vec::new() };
+            if value.is_missing() { self.take_all(|write| is_seen(author, write.dot)) } else { Vec::new() };
         self.clear(author, seen);
         self.insert(Write { dot: author.dot, at, value });
         for write in kept.into_iter().filter(|write| !write.value.is_missing()) {
@@ -264,10 +264,10 @@ impl Scalar {
 
     /// Removes everything that the author had seen. `seen` lists the increments of other incarnations among it.
     pub(crate) fn clear(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
-        self.write.take_if(|write| is_seen(author, write));
+        self.write.take_if(|write| is_seen(author, write.dot));
         let Some(more) = &mut self.more else { return };
-        more.writes.retain(|write| !is_seen(author, write));
-        more.increments.retain(|increments| increments.last.incarnation() != author.dot.incarnation());
+        more.writes.retain(|write| !is_seen(author, write.dot));
+        more.increments.retain(|sum| sum.last.incarnation() != author.dot.incarnation());
         more.folded.retain(|folded| !author.has_seen(folded.last));
         more.remove(author, seen);
         if self.write.is_none() {
@@ -295,8 +295,8 @@ impl Scalar {
         let more = self.more.get_or_insert_default();
         let same = more.folded.iter().find(|folded| folded.last == last);
         let mut increments =
-            more.increments.iter().filter(|increments| increments.last.incarnation() == last.incarnation());
-        let is_alive = same.is_some() || increments.any(|increments| increments.removed.0 < last.number());
+            more.increments.iter().filter(|sum| sum.last.incarnation() == last.incarnation());
+        let is_alive = same.is_some() || increments.any(|sum| sum.removed.0 < last.number());
         if let Some(same) = same {
             // Two snapshots of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
@@ -313,8 +313,7 @@ impl Scalar {
     /// previous increment. If the entry has no increment after `mark`, the author begins a new one.
     pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let increments = &mut self.more.get_or_insert_default().increments;
-        let latest =
-            increments.iter_mut().rfind(|increments| increments.last.incarnation() == dot.incarnation());
+        let latest = increments.iter_mut().rfind(|sum| sum.last.incarnation() == dot.incarnation());
         match latest {
             Some(entry) if entry.last.number() > dot.number() => {}
             Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
@@ -336,7 +335,7 @@ impl Scalar {
     pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
         let increments = &mut self.more.as_mut()?.increments;
         let pending = Dot::new(dot.incarnation(), Dot::PENDING);
-        let entry = increments.iter_mut().find(|increments| increments.last == pending)?;
+        let entry = increments.iter_mut().find(|sum| sum.last == pending)?;
         entry.last = dot;
         entry.first = entry.first.min(dot.number());
         Some(entry.total.clone())
@@ -344,37 +343,27 @@ impl Scalar {
 
     /// Returns the latest entry of an incarnation.
     pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
-        self.increments().iter().rfind(|increments| increments.last.incarnation() == incarnation)
+        self.entries_of(incarnation).next_back()
     }
 
     /// Returns the increments of other incarnations that a clearing command of `incarnation` removes, the latest first.
     pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
-        let others = self
-            .increments()
-            .iter()
-            .rev()
-            .filter(move |increments| increments.last.incarnation() != incarnation);
-        others.map(|increments| SeenSum {
-            incarnation: increments.last.incarnation(),
-            total: increments.total.clone(),
-        })
+        let others = self.increments().iter().rev().filter(move |sum| sum.last.incarnation() != incarnation);
+        others.map(|sum| SeenSum { incarnation: sum.last.incarnation(), total: sum.total.clone() })
     }
 
     /// Returns the last increment and the remaining sum of each entry and of each folded sum.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
         let folded = self.folded().iter().map(|folded| (folded.last, folded.total.clone()));
-        self.increments().iter().map(|increments| (increments.last, increments.remaining())).chain(folded)
+        self.increments().iter().map(|sum| (sum.last, sum.remaining())).chain(folded)
     }
 
     /// Returns the number of the first increment of the sum that contains an increment, if that is not removed.
     pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
-        let mut increments =
-            self.increments().iter().filter(|increments| increments.last.incarnation() == dot.incarnation());
-        let has_it = |increments: &&Increments| {
-            (increments.first..=increments.last.number()).contains(&dot.number())
-                && increments.removed.0 < dot.number()
+        let has_it = |sum: &&Increments| {
+            (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
         };
-        increments.find(has_it).map(|increments| increments.first)
+        self.entries_of(dot.incarnation()).find(has_it).map(|sum| sum.first)
     }
 
     /// Returns true if some increment is not folded.
@@ -384,6 +373,11 @@ impl Scalar {
 
     fn increments(&self) -> &[Increments] {
         self.more.as_ref().map_or(&[], |more| &more.increments)
+    }
+
+    /// Returns the entries of one incarnation, the oldest first.
+    fn entries_of(&self, incarnation: Incarnation) -> impl DoubleEndedIterator<Item = &Increments> {
+        self.increments().iter().filter(move |sum| sum.last.incarnation() == incarnation)
     }
 
     fn folded(&self) -> &[Folded] {
@@ -534,7 +528,7 @@ impl Scalar {
     /// Returns true if a change is part of the content for which `test` is true.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.writes().any(|write| test(write.dot))
-            || self.increments().iter().any(|increments| test(increments.last))
+            || self.increments().iter().any(|sum| test(sum.last))
             || self.folded().iter().any(|folded| test(folded.last))
             || self.bits().is_some_and(|bits| bits.has(test))
     }
@@ -552,14 +546,11 @@ impl Scalar {
 
     /// Replaces the dots of all changes.
     pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        let more = self.more.as_deref_mut();
-        let (writes, increments) = more.map(|more| (&mut more.writes, &mut more.increments)).unzip();
-        for write in self.write.iter_mut().chain(writes.into_iter().flatten()) {
-            write.dot = name(write.dot);
-        }
-        increments.into_iter().flatten().for_each(|increments| increments.last = name(increments.last));
+        self.write.iter_mut().for_each(|write| write.dot = name(write.dot));
         let Some(more) = &mut self.more else { return };
-        more.folded.iter_mut().for_each(|folded| folded.last = name(folded.last));
+        more.writes.iter_mut().for_each(|write| write.dot = name(write.dot));
+        more.increments.iter_mut().for_each(|sum| sum.last = name(sum.last));
+        more.folded.iter_mut().for_each(|sum| sum.last = name(sum.last));
         more.bits.iter_mut().for_each(|bits| bits.rename(name));
     }
 
@@ -567,7 +558,7 @@ impl Scalar {
     pub(crate) fn remove_increments(&mut self, incarnation: Incarnation, last: u64, total: &Number) {
         if let Some(more) = &mut self.more {
             more.remove_prefix(incarnation, last, total);
-            more.increments.retain(|increments| increments.is_alive());
+            more.increments.retain(|sum| sum.is_alive());
             self.tidy();
         }
     }
@@ -578,11 +569,9 @@ impl Scalar {
         me: Incarnation,
         test: impl Fn(Dot) -> bool,
     ) -> impl Iterator<Item = (Dot, Number)> {
-        let others = self
-            .increments()
-            .iter()
-            .filter(move |increments| increments.last.incarnation() != me && test(increments.last));
-        others.map(|increments| (increments.last, increments.total.clone()))
+        let others =
+            self.increments().iter().filter(move |sum| sum.last.incarnation() != me && test(sum.last));
+        others.map(|sum| (sum.last, sum.total.clone()))
     }
 }
 
@@ -590,13 +579,9 @@ fn is_replaced(write: &Write) -> bool {
     write.value.state() == Some(State::Replaced)
 }
 
-/// Returns true if the author of a change had seen a write. A snapshot may have a later one of the same incarnation, and then also the
-/// patches that need it.
-fn is_seen(author: &Author<'_>, write: &Write) -> bool {
-    is_seen_dot(author, write.dot)
-}
-
-fn is_seen_dot(author: &Author<'_>, dot: Dot) -> bool {
+/// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same incarnation, and then also
+/// the patches that need it.
+pub(super) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
 }
 
@@ -606,12 +591,11 @@ impl More {
         for sum in seen {
             self.remove_prefix(sum.incarnation, author.seen_of(sum.incarnation), &sum.total);
         }
-        self.increments.retain(|increments| increments.is_alive());
+        self.increments.retain(|sum| sum.is_alive());
     }
 
     fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
-        let entries =
-            self.increments.iter_mut().filter(|increments| increments.last.incarnation() == incarnation);
+        let entries = self.increments.iter_mut().filter(|sum| sum.last.incarnation() == incarnation);
         for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
             entry.removed = (until, total.clone());
         }
@@ -652,5 +636,5 @@ impl<'a> Shown<'a> {
 
 /// Sorts the entries by incarnation, and those of one incarnation by age.
 fn sort(increments: &mut [Increments]) {
-    ordered::sort_by_key(increments, |increments| (increments.last.incarnation(), increments.first));
+    ordered::sort_by_key(increments, |sum| (sum.last.incarnation(), sum.first));
 }

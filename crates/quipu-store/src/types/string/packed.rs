@@ -11,13 +11,13 @@
 //! the field.
 
 use super::value::{Value, Write};
-use super::{Folded, Increments, More, Scalar, Shown};
+use super::{Folded, Increments, More, Scalar, Shown, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Block;
-use crate::collections::block::{BYTES, ENTRIES, Entry, Origin, Packed, take};
+use crate::collections::block::{BYTES, ENTRIES, Entry, Origin, Packed};
 use crate::number::Number;
-use crate::types::change::Change;
-use crate::varint::{folded, unfolded, write};
+use crate::types::Change;
+use crate::varint::{folded, take, unfolded, write};
 
 /// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an integer of 64 bits.
 const FOLDED: u64 = 1;
@@ -26,7 +26,7 @@ const WHOLE: u64 = 4;
 
 impl Packed for Scalar {
     fn origin(&self) -> Origin {
-        let increments = self.increments().iter().map(|increments| increments.last);
+        let increments = self.increments().iter().map(|sum| sum.last);
         let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
         let dot = self.write.iter().map(|write| write.dot).chain(sums).next();
         Origin { dot: dot.unwrap_or(Dot::MIN), time: self.write.as_ref().map_or(0, |write| write.at) }
@@ -46,7 +46,7 @@ impl Packed for Scalar {
             (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
             (Some(more), written) => {
                 write(bytes, (more.increments.len() + more.folded.len()) as u64);
-                more.increments.iter().for_each(|increments| increments.pack(false, origin, bytes));
+                more.increments.iter().for_each(|sum| sum.pack(false, origin, bytes));
                 for Folded { last, total } in &more.folded {
                     Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
                 }
@@ -205,8 +205,7 @@ impl Block<Scalar> {
             Err(count) if count < ENTRIES => self.size()..self.size(),
             Ok(mut entry) if entry.form < 2 => {
                 let (known, _) = take_change(entry.form, &self.origin(), &mut entry.value);
-                let is_later = known.incarnation() == dot.incarnation() && known > dot;
-                if is_later || !author.has_seen(known) {
+                if !is_seen(author, known) {
                     return false;
                 }
                 entry.place

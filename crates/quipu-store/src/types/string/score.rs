@@ -6,9 +6,10 @@ use smallvec::SmallVec;
 use super::Scalar;
 use super::value::{Value, Write};
 use crate::causal::Dot;
-use crate::collections::block::{Entry, take};
+use crate::collections::block::Entry;
 use crate::number::Number;
 use crate::ordered;
+use crate::varint::take;
 
 /// The effect of a written score on concurrent ones. They are applied in the order of the clocks, as in one Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -10,8 +10,8 @@ use crate::format::PATCHES;
 use crate::keyspace::{Content, NEVER, Object};
 use crate::protocol::Result;
 use crate::store::{Store, borrowed};
-use crate::types::Kind;
-use crate::types::change::{Base, Change, Target};
+use crate::types::change::Base;
+use crate::types::{Change, Kind, Target};
 
 /// Number of bytes that a patch must save. Shorter values are written as a whole, so that nobody can lack them.
 const SAVED: usize = 1 << 10;
@@ -144,30 +144,20 @@ pub(crate) fn string_text<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Tex
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::{NodeName, ReplicaId};
-
-    use super::*;
-    use crate::{Database, FORMAT, Receipt, Replies, execute};
+    use crate::Receipt;
+    use crate::testing::{pass, say, store};
 
     #[test]
     fn an_overwritten_string_is_the_same_as_at_sites_that_receive_the_change() {
-        let store = |name: &str| Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
-        let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
-        let run = |store: &mut Store, line: &str| {
-            let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
-            execute(store, Database::STORED, &args, &mut Replies::default());
-        };
-        paris.write_format(FORMAT);
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store(name, 1));
         paris.set_time(1_000_000);
         for before in
             ["SET k a", "INCR k", "SADD k a", "SET k a EX 1", "SET k a EX 100", "HSET k a b", "DEL k"]
         {
             for command in ["SET k long", "SET k b", "SET k c", "SET k d EX 100", "SET k e"] {
-                run(&mut paris, before);
-                run(&mut paris, command);
-                paris.take_frames().for_each(|frame| {
-                    assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
-                });
+                say(&mut paris, before);
+                say(&mut paris, command);
+                assert!(pass(&mut paris, &mut tokyo).iter().all(|receipt| *receipt == Receipt::Applied));
                 assert_eq!(paris.dump(), tokyo.dump(), "after {before} and {command}");
             }
             paris.set_time(paris.now() + 2000);

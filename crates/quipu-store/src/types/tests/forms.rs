@@ -3,7 +3,7 @@
 use quipu_crdt::{NodeName, ReplicaId};
 
 use crate::collections::block::{BYTES, ENTRIES};
-use crate::{Cursor, Database, FORMAT, Frame, OLDEST, Receipt, Replies, Reply, Store, execute};
+use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 
 const SITES: usize = 3;
 
@@ -30,10 +30,9 @@ impl Cluster {
     }
 
     fn call(&mut self, site: usize, args: &[&[u8]]) -> Reply {
-        let mut replies = Replies::default();
-        execute(&mut self.stores[site], Database::STORED, args, &mut replies);
+        let reply = crate::testing::call(&mut self.stores[site], args);
         self.settle(site);
-        sorted(replies.take().remove(0))
+        sorted(reply)
     }
 
     fn settle(&mut self, site: usize) {
@@ -71,27 +70,12 @@ impl Cluster {
         self.stores[site] = new;
         self.settle(site);
     }
-
-    fn copied(&self, site: usize, limit: usize) -> Store {
-        let source = &self.stores[site];
-        let me = ReplicaId::new(NodeName::new("copy"), 1);
-        let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).unwrap();
-        let mut next = Some(Cursor::default());
-        while let Some(from) = next {
-            let (chunk, after) = source.snapshot_chunk(from, limit);
-            snapshot.add_chunk(&chunk).unwrap();
-            next = after;
-        }
-        snapshot
-    }
 }
 
 /// Sorts lists. A table puts new entries in place of removed ones, and a block puts them to the end.
 fn sorted(reply: Reply) -> Reply {
     let Reply::Array(parts) = reply else { return reply };
-    let mut parts: Vec<_> = parts.into_iter().map(sorted).collect();
-    parts.sort_unstable();
-    Reply::Array(parts)
+    Reply::Array(crate::types::sorted(parts.into_iter().map(sorted)))
 }
 
 /// Returns a random command for one of a few keys.
@@ -191,7 +175,7 @@ fn blocks_do_what_tables_do() {
         }
         assert!(both[1].stores.iter().all(|store| store.keys.blocks() == [0; 3]));
         for cluster in &both {
-            let snapshot = cluster.copied(0, rng.usize(1..3000));
+            let (snapshot, _) = super::restored(&cluster.stores[0], rng.usize(1..3000));
             assert_eq!(snapshot.dump(), cluster.stores[0].dump(), "seed {seed}\n{}", story.join("\n"));
         }
     }

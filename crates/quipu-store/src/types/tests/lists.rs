@@ -1,7 +1,7 @@
 //! Random commands on one list do what they do with a `Vec`, at this site and at another one that receives the changes.
 
 use crate::testing::{call, store};
-use crate::{Cursor, Receipt, Reply, Store};
+use crate::{Receipt, Reply, Store};
 
 /// A list, and the same as a `Vec`.
 struct Pair {
@@ -12,7 +12,6 @@ struct Pair {
     values: (u16, usize),
 }
 
-/// Returns the replies for a value, or for a number of them.
 fn bulk(value: Option<&Vec<u8>>) -> Reply {
     value.map_or(Reply::Null, |value| Reply::Bulk(value.clone()))
 }
@@ -160,13 +159,7 @@ fn a_list_does_what_a_vec_does() {
         let all = array(&pair.list);
         pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &all);
         pair.store.take_frames().for_each(drop);
-        let mut snapshot = Store::restore(other.id(), 7, &pair.store.snapshot_head()).unwrap();
-        let mut next = Some(Cursor::default());
-        while let Some(from) = next {
-            let (chunk, after) = pair.store.snapshot_chunk(from, 1000);
-            snapshot.add_chunk(&chunk).unwrap();
-            next = after;
-        }
+        let (mut snapshot, _) = super::restored(&pair.store, 1000);
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");
         call(&mut snapshot, &[b"DEL", b"l"]);
         assert_eq!(snapshot.keys.remembered(), 0);

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use quipu_crdt::ReplicaId;
 
-use crate::testing::{say, store};
+use super::exchange;
+use crate::testing::{pass, say, store};
 use crate::{Cursor, Database, Receipt, Replies, Reply, Store};
 
 fn parts(reply: Reply) -> Vec<Reply> {
@@ -22,8 +23,12 @@ fn ids(entries: Reply) -> Vec<String> {
 
 /// Reads what arrived after an id.
 fn read(store: &mut Store, after: &str, count: usize) -> Vec<String> {
-    let streams = parts(say(store, &format!("XREAD COUNT {count} STREAMS x {after}")));
-    streams.into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect()
+    ids_read(say(store, &format!("XREAD COUNT {count} STREAMS x {after}")))
+}
+
+/// Returns the ids in a reply of `XREAD` or `XREADGROUP`.
+fn ids_read(streams: Reply) -> Vec<String> {
+    parts(streams).into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect()
 }
 
 struct Reader {
@@ -98,8 +103,7 @@ impl Cluster {
     fn give(&mut self, count: usize) {
         let store = &mut self.sites[self.home].store;
         let reply = say(store, &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"));
-        let streams = parts(reply).into_iter();
-        self.given.extend(streams.flat_map(|stream| ids(parts(stream).swap_remove(1))));
+        self.given.extend(ids_read(reply));
     }
 
     /// Makes another site the home.
@@ -118,12 +122,7 @@ impl Cluster {
     /// Acknowledges or claims a pending entry.
     fn settle_pending(&mut self, at: usize) {
         let store = &mut self.sites[at].store;
-        let pending = parts(say(store, "XPENDING x g - + 3"));
-        let mut ids = pending.into_iter().filter_map(|one| match parts(one).swap_remove(0) {
-            Reply::Bulk(id) => String::from_utf8(id).ok(),
-            _ => None,
-        });
-        let Some(id) = ids.next_back() else { return };
+        let Some(id) = ids(say(store, "XPENDING x g - + 3")).pop() else { return };
         let command = match self.rng.u8(..4) {
             0 if at == self.home => format!("XCLAIM x g other 0 {id}"),
             1 if at == self.home => "XAUTOCLAIM x g c1 0 0 COUNT 2".to_owned(),
@@ -306,14 +305,11 @@ fn a_waiting_reader_begins_after_what_is_there() {
     let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
     let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args).remove(0).1;
     assert!(!wanted.is_offered(&tokyo, b"x"));
-    for frame in paris.take_frames() {
-        assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
-    }
+    assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
     assert!(wanted.is_offered(&tokyo, b"x"));
     let mut replies = Replies::default();
     crate::run(&mut tokyo, Database::STORED, command, &args, &mut replies);
-    let streams = parts(replies.take().remove(0));
-    let found = ids(parts(streams.into_iter().next().unwrap()).swap_remove(1));
+    let found = ids_read(replies.take().remove(0));
     assert!(found.len() == 1 && found[0].starts_with("1000-"), "{found:?}");
 }
 
@@ -325,22 +321,12 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
     say(&mut paris, "XGROUP CREATE x g 0 MKSTREAM");
     say(&mut paris, "XADD x * a 1");
     say(&mut tokyo, "XADD x * a 2");
-    let frames: Vec<_> = tokyo.take_frames().collect();
-    for frame in frames {
-        assert_eq!(paris.receive(&frame.bytes).unwrap(), Receipt::Applied);
-    }
+    assert_eq!(pass(&mut tokyo, &mut paris), [Receipt::Applied]);
     for (count, lag) in [(1, 1), (1, 0)] {
         say(&mut paris, &format!("XREADGROUP GROUP g c COUNT {count} STREAMS x >"));
         let group = parts(parts(say(&mut paris, "XINFO GROUPS x")).swap_remove(0));
-        assert_eq!(
-            group[8..],
-            [
-                Reply::Bulk(b"entries-read".to_vec()),
-                Reply::Integer(2 - lag),
-                Reply::Bulk(b"lag".to_vec()),
-                Reply::Integer(lag)
-            ]
-        );
+        let [read, name] = ["entries-read", "lag"].map(|name| Reply::Bulk(name.into()));
+        assert_eq!(group[8..], [read, Reply::Integer(2 - lag), name, Reply::Integer(lag)]);
     }
 }
 
@@ -350,15 +336,6 @@ fn pair() -> [Store; 2] {
     say(&mut stores[0], "XGROUP CREATE x g 0 MKSTREAM");
     exchange(&mut stores);
     stores
-}
-
-fn exchange(stores: &mut [Store; 2]) {
-    let frames = stores.each_mut().map(|store| store.take_frames().collect::<Vec<_>>());
-    for (store, frames) in stores.iter_mut().rev().zip(frames) {
-        for frame in frames {
-            assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
-        }
-    }
 }
 
 #[test]
@@ -420,8 +397,7 @@ fn a_group_begins_with_what_arrived_after_its_id() {
     for (ms, site) in (1..190).zip([0, 1].into_iter().cycle()) {
         let store = &mut stores[site];
         say(store, &format!("XGROUP CREATE x g{ms} {ms}-1"));
-        let given = parts(say(store, &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >")));
-        let given: Vec<_> = given.into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect();
+        let given = ids_read(say(store, &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >")));
         assert_eq!(given, read(store, &format!("{ms}-1"), 1000), "after {ms}");
     }
 }

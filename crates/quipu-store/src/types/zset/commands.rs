@@ -17,11 +17,10 @@ use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
     Arguments, Failure, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
-    keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of,
+    keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
 use crate::store::Store;
 use crate::types::string::Rule;
-use ranges::write_members;
 
 const NOT_A_NUMBER: Failure = Failure::new("ERR resulting score is not a number (NaN)");
 
@@ -157,7 +156,8 @@ fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options
 
 pub(crate) fn zincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let by = float(args[1]).ok_or(Failure::NOT_FLOAT)?;
-    increment(store, args[0], (args[2], by), &Options { increments: true, ..Options::default() }, out)
+    let options = Options { increments: true, ..Options::default() };
+    increment(store, args[0], (args[2], by), &options, out)
 }
 
 /// Adds to a score. The increments of all sites add up, unless the result is infinite or an increment has too many decimal places.
@@ -223,7 +223,7 @@ pub(crate) fn zrandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     let mut rng = store.rng.clone();
     let set = store.part::<SortedSet>(args[0])?;
     let entry = |index| set?.nth(index);
-    random.reply(set.map_or(0, SortedSet::len), &mut rng, entry, |score, out| out.double(score), out);
+    random.write(set.map_or(0, SortedSet::len), &mut rng, entry, out);
     store.rng = rng;
     Ok(())
 }
@@ -249,21 +249,14 @@ pub(crate) fn zscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, (next.to_string(), found.collect::<Vec<_>>()))
 }
 
-pub(crate) fn zpopmin(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    pop(store, args, false, out)
-}
-
-pub(crate) fn zpopmax(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    pop(store, args, true, out)
-}
-
-fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+/// `ZPOPMIN` and `ZPOPMAX`.
+pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
     let taken = take(store, args[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
         (None, [member]) => member.write_to(out),
-        _ => write_members(taken.iter().map(|(member, score)| (&member[..], *score)), true, out),
+        _ => write_entries(taken.len(), taken.iter().map(|(member, score)| (&member[..], *score)), true, out),
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::collections::block::COPIED;
 use crate::collections::order::Order;
 use crate::types::counter::tally::Packed;
 use crate::types::scalar_map::ScalarTable;
-use crate::types::string::{Rule, Scalar, Written};
+use crate::types::string::{Rule, Scalar, Written, is_seen};
 
 #[derive(Clone)]
 pub(crate) struct Many {
@@ -170,10 +170,7 @@ impl Many {
     pub(super) fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || Entry::Other(None));
         let is_simple = match self.table.at(cell) {
-            Some((_, Entry::Written(_, origin, _))) => {
-                let dot = origin.dot();
-                author.has_seen(dot) && (dot.incarnation() != author.dot.incarnation() || dot <= author.dot)
-            }
+            Some((_, Entry::Written(_, origin, _))) => is_seen(author, origin.dot()),
             Some((_, Entry::Other(None))) => !self.others.contains_key(&cell),
             _ => false,
         };

@@ -9,9 +9,8 @@ use super::{ScoreChange, SortedSet};
 use crate::keyspace::Content;
 use crate::number::Number;
 use crate::store::{FoldedSum, Store};
-use crate::types::AnyChange;
-use crate::types::change::Change;
 use crate::types::string::Rule;
+use crate::types::{AnyChange, Change};
 
 /// Writes scores. Writing the same ones again protects the members from concurrent removals, and is no change for clients
 /// that watch the key.

@@ -1,15 +1,20 @@
 //! Commands that count an event once, however often they are repeated.
+//!
+//! `QUIPU.INCRBY` remembers the id of each event. `QUIPU.FROM` remembers the position up to which a source of events is counted, as a
+//! string under the source's name. Its home decides whether a batch of events follows, so a batch counts once at whichever site its
+//! consumer runs.
 
 use serde_bytes::Bytes;
 
 use super::{total_after, whole_sum};
 use crate::format::IDS;
 use crate::keyspace::Object;
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
+use crate::number::parse_integer;
+use crate::protocol::{Arguments, Failure, Null, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
-use crate::types::change::{Change, Target};
 use crate::types::counter::ids::{Digest, IdChange};
-use crate::types::{AnyChange, Kind};
+use crate::types::string::writes::claim;
+use crate::types::{AnyChange, Change, Kind, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -36,7 +41,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
     let id = digest(id);
     let known = counted(store, key, &id);
     if let Some(known) = known.filter(|known| *known != by) {
-        return Err(Failure::from(format!("ERR this id was counted with {known}")));
+        return Err(format!("ERR this id was counted with {known}").into());
     }
     let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
     let sum = whole_sum(shown.as_ref(), if known.is_some() { 0 } else { by }, Failure::NOT_INTEGER)?;
@@ -59,4 +64,33 @@ pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
     let total = total_after(store, Target::key(key), &by.into());
     let change = AnyChange::Ids(IdChange { id, total, by });
     store.change(&Change::Part { key: Bytes::new(key), change });
+}
+
+/// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
+type SourcePosition = (u64, u64);
+
+/// `QUIPU.FROM source [position [AFTER previous]]`: notes that the events up to a position are counted. Replies with null if they
+/// are already, or if others than the `previous` ones were counted before. Without a position, replies with the last one.
+pub(crate) fn from(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+    let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
+    let last = known.as_deref().map_or(Ok((0, 0)), parse_position)?;
+    let (position, previous) = match args[1..] {
+        [] => return reply(out, known),
+        [position] => (position, last),
+        [position, after, previous] if is(after, "after") => (position, parse_position(previous)?),
+        _ => return Err(Failure::MISUSE),
+    };
+    if parse_position(position)? <= last || previous != last {
+        return reply(out, Null);
+    }
+    store.refresh(args[0]);
+    claim(store, args[0], position, false);
+    reply(out, OK)
+}
+
+fn parse_position(text: &[u8]) -> Result<SourcePosition> {
+    let number = |text| parse_integer(text).and_then(|number| u64::try_from(number).ok());
+    let mut parts = text.splitn(2, |byte| *byte == b'-').map(number);
+    let position = parts.next().flatten().zip(parts.next().unwrap_or(Some(0)));
+    position.ok_or(Failure::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
 }

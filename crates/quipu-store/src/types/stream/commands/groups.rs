@@ -253,7 +253,7 @@ fn hand_out(
     let (entries, progress) = match found {
         Found::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
-            write_entries(stream, &new, out);
+            write_delivered(stream, &new, out);
             let progress = progress_with(store, stream, group, &new);
             let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
@@ -261,7 +261,7 @@ fn hand_out(
         Found::Known(after) => {
             let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
             let known: Vec<_> = known.take(max).map(|pending| (pending.id, pending.count)).collect();
-            write_entries(stream, &known, out);
+            write_delivered(stream, &known, out);
             let left = known.into_iter().filter(|(id, _)| stream.has_entry(*id));
             (left.map(|(id, count)| (id, count + 1)).collect::<Vec<_>>(), None)
         }
@@ -274,7 +274,7 @@ fn hand_out(
 }
 
 /// Writes the entries with some ids. One that was removed has a null in place of its content.
-fn write_entries<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
+fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
     out.array(ids.len());
     for (id, _) in ids {
         match stream.range(*id, *id).next() {

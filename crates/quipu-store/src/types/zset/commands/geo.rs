@@ -243,7 +243,7 @@ impl<'a, 'b> Search<'a, 'b> {
 
     /// Fails if options are missing or contradict each other. `name` is that of a command whose options say everything.
     fn check(&self, name: Option<&str>) -> Result {
-        let fail = |text: String| Err(Failure::from(format!("ERR {text}")));
+        let fail = |text: String| Err(format!("ERR {text}").into());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_place) {
             let name = name.unwrap_or("STORE option in GEORADIUS");
             return fail(format!("{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"));

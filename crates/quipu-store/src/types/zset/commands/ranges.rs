@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use super::{keep_scores, owned, remove};
-use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, float, index_range, integer, reply};
+use crate::protocol::{
+    Arguments, Failure, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
+};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
 
@@ -155,28 +157,6 @@ fn count(number: i64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// Writes members in order, with or without their scores.
-pub(crate) fn write_members<'a>(
-    members: impl ExactSizeIterator<Item = (&'a [u8], f64)>,
-    with_scores: bool,
-    out: &mut dyn Output,
-) {
-    if with_scores {
-        out.pairs(members.len());
-    } else {
-        out.array(members.len());
-    }
-    for (member, score) in members {
-        if with_scores {
-            out.pair();
-        }
-        out.bulk(member);
-        if with_scores {
-            out.double(score);
-        }
-    }
-}
-
 /// Replies with a range. `form` is the order that the name of the command says.
 pub(crate) fn range(
     store: &Store,
@@ -186,7 +166,7 @@ pub(crate) fn range(
 ) -> Result {
     let query = Query::parse(&args[1..], form, false)?;
     let members = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| query.members(set));
-    write_members(members.into_iter(), query.with_scores, out);
+    write_entries(members.len(), members, query.with_scores, out);
     Ok(())
 }
 

@@ -5,17 +5,16 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ranges::write_members;
 use super::{keep_scores, owned};
 use crate::ordered;
 use crate::protocol::{
     Arguments, Failure, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
+    write_entries,
 };
 use crate::store::Store;
-use crate::types::Kind;
-use crate::types::set::Members;
 use crate::types::set::commands::SMALLER;
 use crate::types::zset::SortedSet;
+use crate::types::{Kind, Members};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -131,7 +130,7 @@ fn combine<'a>(
 ) -> Result<(Combined<'a>, Options)> {
     let count = integer(args[0])?;
     if count < 1 {
-        return Err(Failure::from(format!("ERR at least 1 input key is needed for '{command}' command")));
+        return Err(format!("ERR at least 1 input key is needed for '{command}' command").into());
     }
     let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
@@ -193,7 +192,7 @@ pub(crate) fn answer(
     out: &mut dyn Output,
 ) -> Result {
     let (members, options) = combine(store, command, args, operation, Purpose::Reply)?;
-    write_members(members.into_iter(), options.with_scores, out);
+    write_entries(members.len(), members, options.with_scores, out);
     Ok(())
 }
 
