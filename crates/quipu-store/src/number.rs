@@ -303,7 +303,8 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
     if digits != BigUint::ZERO && size.unsigned_abs() > BITS {
         return None;
     }
-    let (units, shift) = (digits * ONE.unsigned_abs(), (shift, shift.unsigned_abs()));
+    let units = digits * ONE.unsigned_abs();
+    let shift = (shift, shift.unsigned_abs());
     let units = match shift {
         _ if units == BigUint::ZERO => units,
         (0.., places) => units << places,

@@ -121,7 +121,8 @@ impl<V: Packed> Block<V> {
     /// Returns an entry, or the number of entries if there is none with this name.
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Result<Entry<'_>, usize> {
-        let (bytes, last) = (&self.bytes[..], name.last().copied().unwrap_or(0));
+        let bytes = &self.bytes[..];
+        let last = name.last().copied().unwrap_or(0);
         let (mut at, mut count) = (self.begin(), 0);
         while at + 1 < bytes.len() {
             let (head, length) = (bytes[at], bytes[at + 1]);
@@ -200,7 +201,8 @@ impl<V: Packed> Block<V> {
 
     /// Encodes all values anew, as differences to another origin. `pack` appends an encoded value and returns its form.
     pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&Entry<'_>, &mut Vec<u8>) -> u8) {
-        let (mut bytes, mut value) = (origin.encoded(), Vec::new());
+        let mut bytes = origin.encoded();
+        let mut value = Vec::new();
         bytes.reserve_exact(self.size());
         for entry in self.entries() {
             value.clear();
@@ -259,7 +261,8 @@ impl<V: Packed> Block<V> {
 
     /// Replaces a part of the bytes.
     fn replace(&mut self, place: Range<usize>, parts: [&[u8]; 3]) {
-        let (old, length) = (self.size(), parts.iter().map(|part| part.len()).sum::<usize>());
+        let old = self.size();
+        let length = parts.iter().map(|part| part.len()).sum::<usize>();
         let new = old - place.len() + length;
         let mut bytes = std::mem::take(&mut self.bytes).into_vec();
         if new > old {

@@ -159,7 +159,8 @@ mod tests {
                     cells.remove(known);
                     set.remove(&known);
                 }
-                let (rank, from) = (rng.usize(..=set.len()), rng.u32(..spread * step + 2000));
+                let rank = rng.usize(..=set.len());
+                let from = rng.u32(..spread * step + 2000);
                 assert_eq!((cells.len(), cells.nth(rank)), (set.len(), set.iter().nth(rank).copied()));
                 assert!(cells.from(from).eq(set.range(from..).copied()), "from {from}");
             }

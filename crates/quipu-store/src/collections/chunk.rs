@@ -288,7 +288,8 @@ impl<S: Spot> Writer<S> {
 pub(crate) fn replace<S: Spot>(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, S>]) {
     let mut old = Elements::<S>::new(chunk);
     (0..range.start).for_each(|_| _ = old.next());
-    let (from, mut writer) = (chunk.len() - old.rest.len(), Writer::after(Vec::new(), old.last));
+    let from = chunk.len() - old.rest.len();
+    let mut writer = Writer::after(Vec::new(), old.last);
     range.clone().for_each(|_| _ = old.next());
     for element in new {
         writer.add(element);

@@ -238,7 +238,9 @@ impl<S: Spot> Sequence<S> {
                 if range.is_some_and(|(_, until)| element.compare(until).is_gt()) {
                     break;
                 }
-                let (position, mut left, mut count) = (element.position(), Vec::new(), 0);
+                let position = element.position();
+                let mut left = Vec::new();
+                let mut count = 0;
                 for write in element.writes() {
                     count += 1;
                     if keeps(&position, write) {
@@ -360,7 +362,8 @@ impl<S: Spot> Container for Sequence<S> {
     }
 
     fn join(&mut self, other: Self) {
-        let (mut elements, mut batch) = (other.elements(0), Vec::new());
+        let mut elements = other.elements(0);
+        let mut batch = Vec::new();
         loop {
             batch.clear();
             batch.extend(elements.by_ref().take(ENTRIES));
@@ -513,7 +516,8 @@ impl<S: Spot> Many<S> {
     /// Inserts chunks of these elements before a chunk.
     fn insert(&mut self, mut chunk: usize, elements: &[Element<'_, S>]) {
         self.last = None;
-        let (mut writer, mut count) = (Writer::new(), 0);
+        let mut writer = Writer::new();
+        let mut count = 0;
         for (at, element) in elements.iter().enumerate() {
             writer.add(element);
             count += 1;

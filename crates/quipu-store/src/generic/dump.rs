@@ -257,7 +257,8 @@ mod tests {
 
     #[test]
     fn damaged_and_hostile_payloads_are_refused() {
-        let (mut store, mut rng) = (store("paris", 1), Rng::with_seed(1));
+        let mut store = store("paris", 1);
+        let mut rng = Rng::with_seed(1);
         let damaged = Reply::Error("ERR DUMP payload version or checksum are wrong".into());
         for (write, read) in KEYS {
             say(&mut store, write);

@@ -33,7 +33,8 @@ fn name_of(text: &[u8]) -> Result<String> {
     let end = line.iter().position(|byte| *byte == b'\n');
     let line = String::from_utf8_lossy(&line[..end.ok_or(Failure::new("ERR Invalid library metadata"))?]);
     let mut args = line.split_whitespace();
-    let (engine, mut name) = (args.next().unwrap_or_default(), None);
+    let engine = args.next().unwrap_or_default();
+    let mut name = None;
     for arg in args {
         let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
         let (_, value) = value.ok_or_else(|| format!("ERR Invalid metadata value given: {arg}"))?;

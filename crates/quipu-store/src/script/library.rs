@@ -99,7 +99,8 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
 /// Adds `redis` to the global variables, and prevents changes of all tables that scripts share. Returns the name `redis`, its
 /// value, and its value for libraries.
 pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
-    let (globals, maker) = (machine.globals(), machine.maker());
+    let globals = machine.globals();
+    let maker = machine.maker();
     let redis = maker.table(0, FUNCTIONS.len());
     for function in FUNCTIONS {
         redis.set(maker.text(function.name.as_bytes()), Value::Native(function));

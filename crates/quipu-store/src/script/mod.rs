@@ -229,7 +229,8 @@ impl Script {
 
     /// Runs the script for some milliseconds. Returns true if it has ended, and has written the reply.
     pub fn run(&mut self, caller: &mut dyn Caller, out: &mut dyn Output) -> bool {
-        let (steps, flags) = (self.engine.machine.steps(), self.state.flags);
+        let steps = self.engine.machine.steps();
+        let flags = self.state.flags;
         if steps == 0 && flags.is_writer() && !flags.allows_oom() && caller.is_full() {
             out.error(NO_ROOM);
             return true;

@@ -131,7 +131,8 @@ impl Ids {
     fn unite_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
         for (dot, by) in std::mem::take(&mut self.excluded) {
-            let (mut by, sum) = (by, sum_of(dot).filter(|_| is_over(dot)));
+            let mut by = by;
+            let sum = sum_of(dot).filter(|_| is_over(dot));
             if is_over(dot) && sum.is_none() {
                 continue;
             }

@@ -79,7 +79,8 @@ impl Shares {
                 share.registers.join(registers);
             }
             _ => {
-                let (first, registers) = (dot.number(), registers.clone());
+                let first = dot.number();
+                let registers = registers.clone();
                 self.0.push(Share { first, last: dot, removed: 0, registers });
             }
         }

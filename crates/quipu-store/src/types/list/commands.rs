@@ -146,7 +146,9 @@ pub(crate) fn linsert(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 
 /// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
 pub(crate) fn lrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, count, value) = (args[0], integer(args[1])?, args[2]);
+    let key = args[0];
+    let count = integer(args[1])?;
+    let value = args[2];
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
     let mut found: Vec<_> = store.part::<List>(key)?.map_or_else(Vec::new, |list| {
         let found = list.search(value, count < 0, usize::MAX).take(max);
@@ -234,7 +236,9 @@ pub(crate) fn lmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 
 /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
 pub(crate) fn lpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (mut rank, mut count, mut max) = (1, None, 0);
+    let mut rank = 1;
+    let mut count = None;
+    let mut max = 0;
     let mut options = OptionParser(&args[2..]);
     while options.has_more() {
         if let Some(number) = options.value("rank") {

@@ -146,7 +146,8 @@ fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (In
 impl Position {
     /// Returns a position between two neighbours: beside the left one if there is room, and otherwise as its extension.
     pub(crate) fn between(left: &Self, right: &Self, author: u32, number: i64) -> Self {
-        let (mut path, other) = (left.path(), right.path());
+        let mut path = left.path();
+        let other = right.path();
         let last = path.len() - 1;
         let beginning = other.get(..last).filter(|beginning| *beginning == &path[..last]);
         // Without a common beginning, everything that begins like the left one comes before the right one.
@@ -185,7 +186,8 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         let (mut first, mut last): (Option<Step>, Option<Step>) = (None, None);
         for number in 1..10_000 {
-            let (now, author) = (rng.i64(0..50), rng.u32(0..3));
+            let now = rng.i64(0..50);
+            let author = rng.u32(0..3);
             let is_head = rng.bool();
             let end = if is_head { &mut first } else { &mut last };
             let step = Step::beyond(*end, is_head, now, author, number);

@@ -132,7 +132,8 @@ pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 type Combine = for<'a> fn(&'a Store, &[&[u8]]) -> Result<Vec<&'a [u8]>>;
 
 pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
-    let (mut union, mut sorted) = (Vec::new(), 0);
+    let mut union = Vec::new();
+    let mut sorted = 0;
     for key in keys {
         union.append(&mut names(store.part::<Members>(key)?));
         // Removing duplicates whenever the length has doubled bounds the memory if the sets overlap.
@@ -158,7 +159,8 @@ fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &
 }
 
 pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a [u8]>> {
-    let (mut difference, mut removed) = (names(store.part::<Members>(keys[0])?), BTreeSet::new());
+    let mut difference = names(store.part::<Members>(keys[0])?);
+    let mut removed = BTreeSet::new();
     for key in &keys[1..] {
         // Each key costs time in proportion to its own size at most.
         match store.part::<Members>(key)? {

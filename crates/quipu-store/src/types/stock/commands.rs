@@ -40,7 +40,8 @@ pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
             take(store, key, units(count)?, options)?.map(|sold| stock.left() - sold).write_to(out);
         }
         [action, _, count, site] if is(action, "give") => {
-            let (count, site) = (units(count)?, std::str::from_utf8(site).unwrap_or_default());
+            let count = units(count)?;
+            let site = std::str::from_utf8(site).unwrap_or_default();
             if site == store.id().node.as_str() {
                 return Err(format!("ERR {site} is this site: name the one that gets the units").into());
             }

@@ -104,7 +104,8 @@ impl Authors {
 
 impl Index {
     fn of(entries: &Sequence<Added>) -> Self {
-        let (mut index, mut keys) = (Self::default(), Vec::new());
+        let mut index = Self::default();
+        let mut keys = Vec::new();
         for entry in entries.elements(0) {
             if entry.writes().count() > 1 {
                 index.shared.insert(entry.position());
@@ -124,7 +125,8 @@ impl Stream {
     pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
         let place = self.arrival_of(id);
         let late = self.late.seek(|late| late.position() <= place).next().map(|late| late.position().number);
-        let (mut numbers, mut searched) = (BTreeMap::new(), BTreeSet::new());
+        let mut numbers = BTreeMap::new();
+        let mut searched = BTreeSet::new();
         for span in &self.authors.spans {
             if span.ids.0 > place.top {
                 numbers.insert(span.incarnation, span.numbers.0 - 1);

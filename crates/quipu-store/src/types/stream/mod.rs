@@ -168,7 +168,8 @@ impl Stream {
                 (arrival(&entry) == place.number).then_some((place, entry))
             })
         });
-        let (mut late, mut top) = (late.peekable(), place.top);
+        let mut late = late.peekable();
+        let mut top = place.top;
         std::iter::from_fn(move || {
             // The search for the next punctual entry can skip many late ones, so it is put off while possible.
             let is_late = late.peek().is_some_and(|(late, _)| {

@@ -133,7 +133,8 @@ impl PendingList {
 
     /// Removes some deliveries of an entry. Most often none is left, and one search is enough.
     fn remove(&mut self, id: Id, goes: &dyn Fn(Write<'_>) -> bool) {
-        let (mut consumer, mut is_left) = (None, false);
+        let mut consumer = None;
+        let mut is_left = false;
         self.entries.retain(Some((&id, &id)), &mut |_, write| {
             consumer.get_or_insert_with(|| Name::from_slice(unpacked(write.value).1));
             let stays = !goes(write);
@@ -216,7 +217,8 @@ fn unpacked(mut value: &[u8]) -> (u64, &[u8]) {
 impl PendingList {
     /// Asserts that the indexes agree with the entries.
     pub(super) fn check(&self) {
-        let (mut by_consumer, all) = (BTreeMap::<_, Vec<_>>::new(), self.owners(Id::MIN, Id::MAX));
+        let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
+        let all = self.owners(Id::MIN, Id::MAX);
         all.iter().for_each(|owner| by_consumer.entry(&owner.consumer[..]).or_default().push(owner.id));
         let listed = self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.from(Id::MIN).collect()));
         assert_eq!(listed.collect::<BTreeMap<_, _>>(), by_consumer);

@@ -99,13 +99,15 @@ impl Stream {
 impl<'a> PlainStream<'a> {
     /// Returns the stream of a dump, whose groups get this birth.
     pub(crate) fn of_dump(dump: &'a quipu_rdb::Stream, birth: u64) -> Self {
-        let (mut texts, mut entries) = (dump.texts.iter(), Vec::new());
+        let mut texts = dump.texts.iter();
+        let mut entries = Vec::new();
         for (entry, count) in &dump.entries {
             entries.push((id(*entry), texts.by_ref().take(*count).collect()));
         }
         let last = id(dump.last);
         let group = |group: &'a quipu_rdb::Group| {
-            let (place, consumers) = (id(group.last), &group.consumers);
+            let place = id(group.last);
+            let consumers = &group.consumers;
             // What a consumer has given back has none. It stays pending, so that others can claim it.
             let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
             let pending =

@@ -102,7 +102,8 @@ fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
 
 impl Increments {
     fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
-        let (whole, is_removed) = (self.total.as_integer(), self.removed.0 > 0);
+        let whole = self.total.as_integer();
+        let is_removed = self.removed.0 > 0;
         let flags = [(is_folded, FOLDED), (is_removed, REMOVED), (whole.is_some(), WHOLE)];
         let flags: u64 = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum();
         origin.pack(self.last, bytes);
@@ -212,7 +213,8 @@ impl Block<Scalar> {
             }
             _ => return false,
         };
-        let (origin, is_last) = (Origin { dot, time }, place.end == self.size());
+        let origin = Origin { dot, time };
+        let is_last = place.end == self.size();
         let is_put = self.put_with(place, field, origin, BYTES, |origin, bytes| {
             Some(pack_value((dot, time, value), true, origin, bytes))
         });
@@ -225,7 +227,8 @@ impl Block<Scalar> {
     /// Sets the only sum of a field, if it has the same length afterwards.
     pub(crate) fn increment(&mut self, field: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
         let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
-        let (origin, end) = (self.origin(), entry.place.end);
+        let origin = self.origin();
+        let end = entry.place.end;
         let count = take(&mut entry.value);
         let from = end - entry.value.len();
         let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);

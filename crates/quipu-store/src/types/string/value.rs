@@ -195,7 +195,8 @@ mod tests {
 
     #[test]
     fn many_short_patches_snapshot_little_and_waste_little() {
-        let (mut value, mut moves) = (Value::Whole(Box::default()), 0);
+        let mut value = Value::Whole(Box::default());
+        let mut moves = 0;
         for length in 0..1 << 20 {
             let before = value.bytes().as_ptr();
             value = value.patched(length, b"x");

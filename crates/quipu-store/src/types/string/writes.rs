@@ -115,7 +115,9 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
 fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
     let Some(base) = base_of(store, key) else { return };
     let increments = store.increments_under(key);
-    let (key, from, bytes) = (Bytes::new(key), from as u64, Bytes::new(bytes));
+    let key = Bytes::new(key);
+    let from = from as u64;
+    let bytes = Bytes::new(bytes);
     store.change(&Change::Patch { key, base, time: store.now(), from, bytes, seen: borrowed(&increments) });
 }
 

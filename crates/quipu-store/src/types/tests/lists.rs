@@ -56,7 +56,8 @@ impl Pair {
     }
 
     fn pop(&mut self) {
-        let (is_head, count) = (self.rng.bool(), self.rng.usize(1..4).min(self.list.len()));
+        let is_head = self.rng.bool();
+        let count = self.rng.usize(1..4).min(self.list.len());
         let name: &[u8] = if is_head { b"LPOP" } else { b"RPOP" };
         if self.rng.bool() || count == 0 {
             let value = if is_head && count > 0 { Some(self.list.remove(0)) } else { self.list.pop() };
@@ -71,7 +72,8 @@ impl Pair {
     }
 
     fn remove(&mut self) {
-        let (value, count) = (self.value(), self.rng.i64(-2..3));
+        let value = self.value();
+        let count = self.rng.i64(-2..3);
         let mut found: Vec<usize> = (0..self.list.len()).filter(|at| self.list[*at] == value).collect();
         if count < 0 {
             found.reverse();
@@ -83,7 +85,9 @@ impl Pair {
     }
 
     fn insert(&mut self) {
-        let (pivot, value, is_after) = (self.value(), self.value(), self.rng.bool());
+        let pivot = self.value();
+        let value = self.value();
+        let is_after = self.rng.bool();
         let side: &[u8] = if is_after { b"after" } else { b"before" };
         let reply = match self.list.iter().position(|other| *other == pivot) {
             None if self.list.is_empty() => Reply::Integer(0),

@@ -190,7 +190,8 @@ impl Cluster {
 
     fn step(&mut self) {
         let at = self.rng.usize(..3);
-        let (count, time) = (self.rng.usize(1..4), 1_000_000 + self.rng.u64(..50));
+        let count = self.rng.usize(1..4);
+        let time = 1_000_000 + self.rng.u64(..50);
         match self.rng.u8(..17) {
             12 | 13 => self.give(count),
             14 | 15 => self.settle_pending(at),
@@ -359,9 +360,12 @@ fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
 #[test]
 fn indexes_agree_with_the_entries_of_a_long_stream() {
     for seed in 0..8 {
-        let (mut stores, mut rng) = (pair(), fastrand::Rng::with_seed(seed));
+        let mut stores = pair();
+        let mut rng = fastrand::Rng::with_seed(seed);
         for step in 1..1500 {
-            let (site, consumer, ms) = (rng.usize(..2), rng.u8(..3), rng.u32(..step) + 1);
+            let site = rng.usize(..2);
+            let consumer = rng.u8(..3);
+            let ms = rng.u32(..step) + 1;
             let command = match rng.u8(..40) {
                 0 | 1 => format!("XREADGROUP GROUP g c{consumer} COUNT {} STREAMS x >", rng.u8(1..9)),
                 2 => format!("XAUTOCLAIM x g c{consumer} 0 {ms} COUNT 5"),
@@ -385,7 +389,8 @@ fn indexes_agree_with_the_entries_of_a_long_stream() {
 
 #[test]
 fn a_group_begins_with_what_arrived_after_its_id() {
-    let (mut stores, mut rng) = (pair(), fastrand::Rng::with_seed(1));
+    let mut stores = pair();
+    let mut rng = fastrand::Rng::with_seed(1);
     for ms in 1..200 {
         // Only one site adds at first, and only the other in the end.
         let site = usize::from(rng.u32(50..150) < ms);

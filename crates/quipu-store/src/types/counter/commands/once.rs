@@ -18,7 +18,8 @@ use crate::types::{AnyChange, Change, Kind, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
 pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, by) = (args[0], integer(args[1])?);
+    let key = args[0];
+    let by = integer(args[1])?;
     if !is(args[2], "id") {
         return Err(Failure::MISUSE);
     }

@@ -89,7 +89,9 @@ pub(crate) fn window(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 
 /// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
 fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (key, by, now) = (args[0], integer(args[1])?, store.now());
+    let key = args[0];
+    let by = integer(args[1])?;
+    let now = store.now();
     let window = Window::read(store, key)?;
     let options = Options::parse(&args[2..], now, &window)?;
     let sum = window.sum(now.saturating_sub(options.length()));
@@ -114,7 +116,8 @@ fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
 fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &Options) {
-    let (time, now) = (options.length() + options.width(), store.now());
+    let time = options.length() + options.width();
+    let now = store.now();
     for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
         store.clear_field(key, begin.to_string().as_bytes());
     }
@@ -126,7 +129,8 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 
 /// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
 fn count(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (window, now) = (Window::read(store, args[0])?, store.now());
+    let window = Window::read(store, args[0])?;
+    let now = store.now();
     let options = Options::parse(&args[1..], now, &window)?;
     reply(out, window.sum(now.saturating_sub(options.length())))
 }

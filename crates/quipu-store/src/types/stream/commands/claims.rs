@@ -104,7 +104,8 @@ impl Options {
 pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, name, _, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
-    let (idle, now) = (least_idle(idle, "XCLAIM")?, store.now());
+    let idle = least_idle(idle, "XCLAIM")?;
+    let now = store.now();
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
     let options = Options::parse(&rest[ids.len()..], now.cast_signed())?;
     let mut claimed = Claimed::default();
@@ -134,7 +135,9 @@ pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, name, _, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
-    let (idle, first, now) = (least_idle(idle, "XAUTOCLAIM")?, end(first, false)?, store.now());
+    let idle = least_idle(idle, "XAUTOCLAIM")?;
+    let first = end(first, false)?;
+    let now = store.now();
     let mut count = 100;
     let mut only_ids = false;
     let mut options = OptionParser(options);
@@ -149,7 +152,8 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
         }
     }
     let (stream, group) = find_group(store, key, name, "")?;
-    let (mut claimed, mut looks) = (Claimed::default(), count.saturating_mul(LOOKS));
+    let mut claimed = Claimed::default();
+    let mut looks = count.saturating_mul(LOOKS);
     let mut pending = group.pending.from(first);
     let next = loop {
         let Some(pending) = pending.next() else { break Id::MIN };

@@ -153,7 +153,8 @@ pub(crate) fn create(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 pub(crate) fn set_place(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (_, read) = options(&args[3..], b"SETID", false)?;
     let group = existing(store, args)?;
-    let (birth, turn) = (group.birth, group.turn + 1);
+    let birth = group.birth;
+    let turn = group.turn + 1;
     let place = match args[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),

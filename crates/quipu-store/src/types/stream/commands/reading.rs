@@ -107,7 +107,8 @@ pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     };
     let mut found = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
-        let (is_last, place) = (*id == b"+", place_after(store, key, id)?);
+        let is_last = *id == b"+";
+        let place = place_after(store, key, id)?;
         if entries(key, is_last, place).next().is_some() {
             found.push((key, is_last, place));
         }

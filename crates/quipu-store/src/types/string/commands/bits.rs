@@ -108,7 +108,8 @@ pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         }
     };
     let found = (bits.start / 8..bits.end.div_ceil(8)).step_by(SEARCHED).find_map(|from| {
-        let (part, before) = (string.get(from..bits.end.div_ceil(8).min(from + SEARCHED)), 8 * from);
+        let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
+        let before = 8 * from;
         let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
         find(&part, &bits, is_one).map(|at| before + at)
     });
@@ -265,7 +266,8 @@ impl Field {
 }
 
 fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
-    let (mut fields, mut overflow) = (Vec::new(), Overflow::Wrap);
+    let mut fields = Vec::new();
+    let mut overflow = Overflow::Wrap;
     while let Some((name, rest)) = args.split_first() {
         let used = match rest {
             [_, _, ..] if is(name, "get") => 2,

@@ -17,7 +17,10 @@ pub(crate) fn lcs(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
         string.map_err(|_| Failure::new("ERR The specified keys must contain string values"))
     };
     let [one, other] = [string(args[0])?, string(args[1])?].map(Option::unwrap_or_default);
-    let (mut only_length, mut with_matches, mut with_lengths, mut least) = (false, false, false, 0);
+    let mut only_length = false;
+    let mut with_matches = false;
+    let mut with_lengths = false;
+    let mut least = 0;
     let mut options = OptionParser(&args[2..]);
     while options.has_more() {
         match () {
@@ -64,7 +67,9 @@ impl Common {
                 before = above;
             }
         }
-        let (mut i, mut j, mut continues) = (one.len(), width, false);
+        let mut i = one.len();
+        let mut j = width;
+        let mut continues = false;
         let mut common = Self { text: Vec::new(), matches: Vec::new() };
         while i > 0 && j > 0 {
             let at = (i - 1) * width + j - 1;

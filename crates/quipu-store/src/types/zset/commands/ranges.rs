@@ -111,7 +111,8 @@ impl<'a> Query<'a> {
     /// Parses the ends and the options. `form` is what the name of the command says: the order, and whether it is reversed.
     fn parse(args: Arguments<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
-        let (mut limit, mut with_scores) = ((0, -1), false);
+        let mut limit = (0, -1);
+        let mut with_scores = false;
         let mut options = OptionParser(&args[2..]);
         while options.has_more() {
             match () {

@@ -164,7 +164,9 @@ fn combine<'a>(
         }
         Operation::Difference => {
             // Each key costs time in proportion to its own size at most.
-            let (mut removed, mut large, len) = (BTreeSet::new(), Vec::new(), first.0.len());
+            let mut removed = BTreeSet::new();
+            let mut large = Vec::new();
+            let len = first.0.len();
             for (other, _) in others {
                 if other.len() < len / SMALLER {
                     removed.extend(other.members().map(|(member, _)| member));
