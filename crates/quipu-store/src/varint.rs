@@ -34,7 +34,7 @@ pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
     read(bytes).unwrap_or(0)
 }
 
-/// Maps small numbers of both signs to small ones without a sign.
+/// Maps small numbers of both signs to small ones without a sign: the zigzag encoding.
 pub(crate) const fn folded(number: i64) -> u64 {
     (number << 1 ^ number >> 63).cast_unsigned()
 }

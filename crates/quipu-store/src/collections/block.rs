@@ -18,10 +18,10 @@ use crate::varint::{folded, take, unfolded, write};
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
 pub(crate) const COPIED: usize = 16;
 
-/// Maximum number of entries of a part that is stored in one block.
+/// Maximum number of entries of a block or a chunk.
 pub(crate) const ENTRIES: usize = 64;
 
-/// Maximum number of bytes of such a part.
+/// Maximum size of a block or a chunk, in bytes.
 pub(crate) const BYTES: usize = 4096;
 
 /// Bits of a length that hold the form of the value.
@@ -224,7 +224,8 @@ impl<V: Packed> Block<V> {
         self.put_with(place, name, value.origin(), BYTES, |origin, bytes| value.pack(origin, bytes))
     }
 
-    /// Does the same with a value that `pack` encodes. The block may have `max` bytes. A new one has the origin `first`.
+    /// Puts an entry whose value `pack` encodes at a place. Returns false and changes nothing if the value has no encoding, or the block
+    /// would exceed `max` bytes. A new block has the origin `first`.
     pub(crate) fn put_with(
         &mut self,
         mut place: Range<usize>,

@@ -59,7 +59,7 @@ const SMALL: usize = 512;
 pub(crate) enum Element<'a, S> {
     /// An element with one value. The incarnation made the change.
     Plain { incarnation: Incarnation, spot: S, value: &'a [u8] },
-    /// Any other one: an encoded [`Place`].
+    /// Any other element: an encoded [`Place`].
     Other(Cow<'a, [u8]>),
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct Place<'a, P> {
     /// The value that readers see.
     #[serde(borrow)]
     pub(crate) shown: Write<'a>,
-    /// Concurrent ones.
+    /// The concurrent values.
     #[serde(borrow)]
     pub(crate) others: Vec<Write<'a>>,
 }
@@ -104,7 +104,7 @@ impl<'a, S: Spot> Element<'a, S> {
         }
     }
 
-    /// Returns the same element in a store with other indexes of incarnations, unless the bytes are damaged.
+    /// Converts the dots into those of another store. Returns `None` if the bytes are damaged.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
             Self::Plain { incarnation, spot, value } => {

@@ -276,7 +276,7 @@ impl<S: Spot> Sequence<S> {
         }
     }
 
-    /// Does the same, and leaves the other chunks as they are.
+    /// Replaces the elements in a range of places of a chunk that has room for the new ones.
     fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         match self {
             Self::Few(bytes) => {

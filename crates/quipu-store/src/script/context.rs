@@ -24,7 +24,7 @@ const ALWAYS_REPLICATED: &str =
 /// The work of a command, as the number of bytes that are written in the same time.
 const COMMAND: usize = 3200;
 
-/// The work for an argument of a command, and for one that is a fraction, in the same unit.
+/// The work for an argument of a command, and for one that is a fraction, in the unit of [`COMMAND`].
 const ARG_OVERHEAD: usize = 64;
 const FRACTION: usize = 1024;
 
@@ -49,7 +49,7 @@ pub(super) struct State {
     /// True if the script has asked for the types of RESP3.
     pub(super) is_resp3: bool,
     pub(super) has_written: bool,
-    /// True if the script has asked that its writes be left out of the log or of replication.
+    /// True if the script has asked that its writes be left out of the WAL or of replication.
     hides_writes: bool,
     /// The bytes that its commands have added to the memory, or published.
     growth: usize,

@@ -13,7 +13,7 @@ use crate::store::scripts::{Hash, ScriptFlags};
 /// Maximum compiled programs. All are dropped when there are more.
 const PROGRAMS: usize = 1000;
 
-/// Maximum number of bytes of compiled programs, with the same effect.
+/// Maximum size of the compiled programs, in bytes. All are dropped when they exceed it.
 const MAX_PROGRAM_BYTES: usize = 16 << 20;
 
 /// The names of scripts and libraries in errors, as in Redis.

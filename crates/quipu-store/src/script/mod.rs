@@ -37,7 +37,7 @@ use replies::{Types, reply};
 /// Maximum number of steps of a script. They take a few seconds.
 const STEPS: u64 = 500_000_000;
 
-/// Steps between two looks at other clients. They take a few milliseconds.
+/// Number of steps after which other clients are served. They take a few milliseconds.
 const SLICE: u64 = 1_000_000;
 
 /// Maximum number of steps of a script that runs without a pause. They take less than a second.
@@ -67,7 +67,7 @@ pub struct Gauges {
     pub allocated: Option<fn() -> u64>,
 }
 
-/// The one who executes the commands of a script.
+/// The host that executes the commands of a script.
 pub trait Caller {
     /// Returns the store.
     fn store(&mut self) -> &mut Store;

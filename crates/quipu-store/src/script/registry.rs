@@ -23,9 +23,9 @@ pub(super) struct Registry {
     /// The functions by name, while the library runs.
     callbacks: Option<Table>,
     pub(super) functions: Vec<LibraryFunction>,
-    /// Their names in lowercase.
+    /// The names of the functions in lowercase.
     names: BTreeSet<String>,
-    /// The bytes of their names and descriptions.
+    /// The size of the functions' names and descriptions.
     bytes: usize,
 }
 

@@ -59,7 +59,7 @@ pub(crate) struct Ids {
     several: BTreeSet<u32>,
     /// The increments that do not count.
     excluded: BTreeMap<Dot, i64>,
-    /// Their sum for each incarnation, so that a read need not add them up.
+    /// The sum of the excluded increments of each incarnation, so that a read need not add them up.
     totals: BTreeMap<Incarnation, Number>,
     /// The latest change of each incarnation that a removal has taken.
     removed: Vec<Dot>,

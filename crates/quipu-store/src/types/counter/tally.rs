@@ -14,7 +14,7 @@ pub(crate) struct Tally {
 }
 
 /// The encoded form of a [`Tally`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
-/// 2^39, numbers beyond 2^40 and incarnations from [`LIVES`] on do not fit. The general form of a counter holds them.
+/// 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do not fit. The general form of a counter holds them.
 #[derive(Clone, Copy)]
 pub(crate) struct Packed {
     /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of several incarnations has
@@ -58,7 +58,7 @@ impl Packed {
         self.incarnation() >= FOLDED
     }
 
-    /// Returns the incarnation. That of a folded sum is no incarnation below [`LIVES`], because no further increment belongs to it.
+    /// Returns the incarnation. That of a folded sum is no incarnation below [`INCARNATIONS`], because no further increment belongs to it.
     #[inline]
     pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation::from_be_bytes([self.high.get() - 1, self.low])

@@ -1,5 +1,5 @@
 //! The fields of a hash. Each field is a string or counter of its own, so concurrent changes of different fields do not
-//! conflict.
+//! conflict. `commands.rs` has `HSET` and its relatives.
 
 pub(crate) mod commands;
 
@@ -17,7 +17,7 @@ use crate::collections::block::COPIED;
 use crate::collections::{Cells, Either, Table};
 use crate::types::string::Shown;
 
-/// Maximum number of fields, and most bytes of a name or value, of a hash that Redis stores in one piece.
+/// Maximum number of fields, and maximum length of a name or value, of a hash that Redis stores as a listpack.
 const SMALL: (usize, usize) = (512, 64);
 
 /// The fields of a hash. A field without a value is kept while its increments are needed.

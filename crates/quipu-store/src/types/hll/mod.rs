@@ -2,6 +2,7 @@
 //!
 //! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
 //! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
+//! `commands.rs` has `PFADD` and its relatives.
 
 pub(crate) mod commands;
 

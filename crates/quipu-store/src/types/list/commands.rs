@@ -165,7 +165,7 @@ pub(crate) fn lrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     Ok(())
 }
 
-/// Returns the ranges of these elements. Neighbours are in one range.
+/// Returns the ranges of positions that cover some elements, given with their indexes. Neighbours are in one range.
 fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)> {
     let mut ranges: Vec<(Position, Option<Position>)> = Vec::new();
     let mut next = 0;

@@ -1,6 +1,8 @@
-//! The elements of a list, by [position](super::list::position). A change names positions, never an index.
+//! The elements of a list, by [position]. A change names positions, never an index.
 //!
 //! The removal of many elements is a small change, because it cuts everything between two positions.
+//!
+//! `position.rs` has the positions and their encoding, and `commands.rs` has `LPUSH` and its relatives.
 
 pub(crate) mod commands;
 pub(crate) mod position;

@@ -10,6 +10,8 @@
 //! therefore belongs to a *generation*. The first `ADD` writes its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of
 //! its parts end with that. Whatever removes a unit also removes the marker, which is never written again. Parts without their marker
 //! cannot be sold.
+//!
+//! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;
 pub(crate) mod writes;
@@ -28,7 +30,7 @@ pub struct Directories {
     own: Vec<u64>,
     /// The directory of each site that was linked since the start.
     others: BTreeMap<String, u64>,
-    /// True if units were sold or given away since the latest look.
+    /// True if units were sold or given away since the last call of `take_traded`.
     has_traded: bool,
 }
 
@@ -93,7 +95,7 @@ impl Directories {
         self.others.insert(site.to_owned(), number);
     }
 
-    /// Returns true if units were sold or given away since the last call. The log must be synced before others learn of it, because
+    /// Returns true if units were sold or given away since the last call. The WAL must be synced before others learn of it, because
     /// after a power cut the site would sell them again.
     pub const fn take_traded(&mut self) -> bool {
         std::mem::replace(&mut self.has_traded, false)

@@ -1,4 +1,4 @@
-//! Streams.
+//! Adding, removing and listing the entries of a stream.
 
 pub(crate) mod claims;
 pub(crate) mod groups;
@@ -60,7 +60,7 @@ struct Trim {
     limit: Limit,
     /// True for `~`. Only whole [nodes](super::STREAM_NODE) are removed then.
     is_about: bool,
-    /// The value of `LIMIT`: most entries that are removed, or 0.
+    /// The value of `LIMIT`: the maximum number of entries that are removed, or 0.
     max: Option<usize>,
 }
 

@@ -286,12 +286,12 @@ impl Stream {
         self.groups.by_name.values().filter_map(|named| named.last())
     }
 
-    /// Returns the number of these groups.
+    /// Returns the number of groups that readers see.
     pub(crate) fn count_groups(&self) -> usize {
         self.groups.by_name.len()
     }
 
-    /// Returns the number of their consumers.
+    /// Returns the number of consumers in the groups that readers see.
     pub(crate) const fn count_consumers(&self) -> usize {
         self.groups.consumers
     }
@@ -350,7 +350,7 @@ impl Stream {
         is_known.then_some(before + u64::from(id == first))
     }
 
-    /// Returns the number of entries that a group has read after it gets these.
+    /// Returns the number of entries that a group has read after it gets the entries with these ids.
     pub(crate) fn read_with(&self, group: &Group, ids: &[Id]) -> Option<u64> {
         let (mut last, mut read) = (group.last, group.read);
         for id in ids {

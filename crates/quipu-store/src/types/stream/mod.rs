@@ -1,10 +1,15 @@
-//! The entries of a stream by [id](super::stream::id).
+//! The entries of a stream by [id].
 //!
 //! Readers go by the order of arrival, not by id: an entry of another site can be *late*, which means older than the newest one
-//! here. A late entry comes after all that had arrived before it. The order is that of the site's log, so it is the same after a
+//! here. A late entry comes after all that had arrived before it. The order is that of the site's WAL, so it is the same after a
 //! restart.
 //!
 //! `XTRIM` and `XDEL` cut ids out. A concurrent entry stays, like a concurrent push to a list.
+//!
+//! - `id.rs`: ids and arrivals. `names.rs`: the names of fields. `authors.rs`, `id_set.rs`: indexes.
+//! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
+//! - `snapshot.rs`: snapshots and merges. `portable.rs`: the form for `COPY` and `DUMP`.
+//! - `writes.rs`, `commands.rs`, `commands/`: `XADD` and its relatives.
 
 mod authors;
 pub(crate) mod commands;
@@ -13,7 +18,7 @@ pub(crate) mod id;
 mod id_set;
 mod names;
 mod pending;
-mod plain;
+mod portable;
 mod snapshot;
 pub(crate) mod writes;
 
@@ -32,7 +37,7 @@ use authors::Authors;
 use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
-pub(crate) use plain::PlainStream;
+pub(crate) use portable::PlainStream;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
 pub(crate) const STREAM_NODE: usize = 100;
@@ -109,7 +114,7 @@ impl Stream {
         entries.map(|entry| self.entry(&entry))
     }
 
-    /// Returns the same, beginning with the last one.
+    /// Returns the entries from one id to another, beginning with the last one.
     pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = Entry<'_>> {
         let entries = self.entries.back_from(until).take_while(move |entry| entry.compare(&from).is_ge());
         entries.map(|entry| self.entry(&entry))
@@ -151,7 +156,7 @@ impl Stream {
         self.elements_after(place).map(|(_, entry)| self.entry(&entry))
     }
 
-    /// Returns the same entries with their places.
+    /// Returns the elements that arrived after a place, each with its own place, in the order of arrival.
     fn elements_after(&self, place: Arrival) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
         let is_punctual =
             move |entry: &Element<'_, Added>| entry.compare(&place.top).is_gt() && arrival(entry) == 0;

@@ -4,9 +4,11 @@ use serde_bytes::Bytes;
 
 use crate::varint::{read, write};
 
-/// Maximum number of lists of names in a stream, and most bytes of one. Entries with others contain their names.
+/// Maximum number of lists of names in a stream. Entries with other lists contain their names.
 const MAX_NAMES: usize = 64;
-const LENGTH: usize = 1024;
+
+/// Maximum size of a list of names, in bytes.
+const MAX_LENGTH: usize = 1024;
 
 /// The lists of names that entries refer to.
 #[derive(Clone, Default)]
@@ -18,7 +20,7 @@ impl Names {
         let mut names = Vec::new();
         texts.iter().step_by(2).for_each(|name| write_text(&mut names, name));
         let mut known = self.0.iter().position(|known| **known == *names);
-        if known.is_none() && self.0.len() < MAX_NAMES && names.len() <= LENGTH {
+        if known.is_none() && self.0.len() < MAX_NAMES && names.len() <= MAX_LENGTH {
             known = Some(self.0.len());
             self.0.push(names.into());
         }
@@ -42,7 +44,7 @@ impl Names {
         self.0.iter().map(|names| Bytes::new(names)).collect()
     }
 
-    /// Takes the names in a snapshot over. Later pieces of a snapshot can have further ones.
+    /// Takes the names in a snapshot over. Later chunks of a snapshot can have further ones.
     pub(super) fn restore(&mut self, copied: &[&Bytes]) {
         let known = self.0.len();
         self.0.extend(copied.iter().skip(known).map(|names| Box::from(&names[..])));

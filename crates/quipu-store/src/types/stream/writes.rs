@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 use super::StreamChange;
 use super::groups::{GroupChange, Progress};
 use super::id::{Id, site_mark};
-use super::plain::PlainStream;
+use super::portable::PlainStream;
 use crate::store::Store;
 use crate::types::{AnyChange, Change};
 

@@ -30,11 +30,11 @@ pub(crate) struct Bits {
     /// The string that follows from the old changes.
     #[serde(with = "serde_bytes")]
     old: Vec<u8>,
-    /// The latest of these changes of each incarnation.
+    /// The latest old change of each incarnation.
     marks: Vec<Dot>,
     /// The latest change of each incarnation, old or not.
     latest: Vec<Dot>,
-    /// Other additions.
+    /// The additions that are not old.
     ones: BTreeSet<(u32, Dot)>,
     /// Zeros that keep the string as long as it is.
     ends: BTreeSet<(u32, Dot)>,
@@ -141,7 +141,7 @@ impl Bits {
         self.part_on(write, 0..self.length_on(write))
     }
 
-    /// Returns some bytes of that string. They must not go beyond its end.
+    /// Returns some bytes of the string on a written value. They must not go beyond its end.
     fn part_on(&self, write: Option<&Write>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
         let Some(first) =

@@ -12,7 +12,7 @@
 //! *Increments.* Each incarnation has one entry: the sum of all its increments since the entry began. A clearing command removes a
 //! prefix of each entry, which is everything that its author had seen, and records the sum of the prefix. Of two
 //! concurrent prefixes the longer one counts, so nothing is subtracted twice. An entry that is removed entirely is
-//! dropped. If a concurrent increment arrives later, its increment tells which part of the sum was removed.
+//! dropped. If a concurrent increment arrives later, its amount tells which part of the sum was removed.
 //!
 //! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore folds the entries of its earlier incarnations into
 //! one sum, once all members have them. A clearing command removes the sum if its author had seen the latest of these
@@ -23,6 +23,10 @@
 //! the author had read. A concurrent write may have replaced that one here. The new value is then *missing*, and readers
 //! see the previous one, until a site that has the new one writes it out. Nothing is kept for patches that may still come:
 //! a site that returns after a long time could patch any value that it passes on its way to the newest.
+//!
+//! - `value.rs`: written values. `bits.rs`: the bits that `SETBIT` has changed. `score.rs`: a scalar as the score of a member.
+//! - `packed.rs`: the encoding in a block. `merge.rs`: division at an expiry, and the merge of two snapshots.
+//! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
 pub(crate) mod commands;
@@ -99,7 +103,7 @@ impl From<Tally> for Increments {
 }
 
 impl Increments {
-    /// Returns the same as a tally, if the sum is an integer.
+    /// Returns the entry as a tally, if its sum is an integer.
     fn tally(&self) -> Option<Tally> {
         Some(Tally { first: self.first, last: self.last, total: self.total.as_integer()? })
     }
@@ -113,7 +117,7 @@ impl Increments {
         self.last.number() > self.removed.0
     }
 
-    /// Returns true if the incarnation's next increment, with this sum and increment, does not add to the entry. A key that has expired
+    /// Returns true if the incarnation's next increment, with this sum and amount, does not add to the entry. A key that has expired
     /// begins anew, and the older increments can still be there for other sites.
     fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
         self.last.number() < mark || total == by && self.total != Number::ZERO
@@ -170,7 +174,7 @@ impl Scalar {
         self.write.is_none() && self.more.is_none()
     }
 
-    /// Returns the approximate size of a snapshot, in bytes.
+    /// Returns the approximate size in a snapshot, in bytes.
     pub(crate) fn size(&self) -> usize {
         let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
         values + PART * (self.increments().len() + self.folded().len()) + self.bits().map_or(0, Bits::size)
@@ -187,7 +191,8 @@ impl Scalar {
         self.insert(Write { dot: author.dot, at, value: Value::Whole(value.into()) });
     }
 
-    /// Does the same with a value that begins as that of the write `base`, or empty, and then has these bytes from `from` on.
+    /// Replaces everything that the author had seen with a patched value: that of the write `base`, or an empty one, with `bytes` from
+    /// `from` on.
     pub(crate) fn patch(
         &mut self,
         author: &Author<'_>,
@@ -298,7 +303,7 @@ impl Scalar {
             more.increments.iter().filter(|sum| sum.last.incarnation() == last.incarnation());
         let is_alive = same.is_some() || increments.any(|sum| sum.removed.0 < last.number());
         if let Some(same) = same {
-            // Two snapshots of the site have done this. All sites must choose the same sum.
+            // Two copies of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
         }
         more.remove(author, seen);
@@ -309,7 +314,7 @@ impl Scalar {
         self.tidy();
     }
 
-    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is the increment since the
+    /// Sets the sum and the last increment of the author's entry, unless a later increment is known. `by` is the growth since the
     /// previous increment. If the entry has no increment after `mark`, the author begins a new one.
     pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let increments = &mut self.more.get_or_insert_default().increments;
@@ -525,7 +530,7 @@ impl Scalar {
         self.write.as_mut().filter(|write| write.value.state().is_none())
     }
 
-    /// Returns true if a change is part of the content for which `test` is true.
+    /// Returns true if `test` is true for one of the changes that wrote the content.
     pub(crate) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         self.writes().any(|write| test(write.dot))
             || self.increments().iter().any(|sum| test(sum.last))
@@ -607,7 +612,7 @@ impl More {
 pub(crate) enum Shown<'a> {
     Nothing,
     Bytes(&'a [u8]),
-    /// The same, if it is stored in several parts.
+    /// A string that was assembled from a written value and changed bits.
     Text(Vec<u8>),
     Sum(Number),
 }

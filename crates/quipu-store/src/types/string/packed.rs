@@ -1,4 +1,4 @@
-//! The encoding of a field in the [block](crate::types::Block) of a small hash.
+//! The encoding of a field in the [block](Block) of a small hash.
 //!
 //! | form | content | encoding |
 //! |---|---|---|

@@ -105,7 +105,7 @@ impl Scalar {
     }
 }
 
-/// Returns the score that is encoded in a [block](crate::types::Block).
+/// Returns the score that is encoded in a [block](crate::collections::Block).
 #[inline]
 pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
     if form > 1 {
@@ -115,7 +115,7 @@ pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
     Written::from_bytes(value).score
 }
 
-/// Does the same for a member with increments.
+/// Returns the score that is encoded in a block, for a member with increments.
 fn incremented_score_in(form: u8, value: &[u8]) -> f64 {
     let (written, increments) = Entry { name: &[], form, value, place: 0..0 }.parts();
     let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);

@@ -75,7 +75,7 @@ pub(crate) enum Value {
     Other(Box<(State, Vec<u8>)>),
 }
 
-/// The reason for which a value is not simply there.
+/// The reason for which a value is not whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     /// The frames have only patches of an earlier value.
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn many_short_patches_snapshot_little_and_waste_little() {
+    fn many_short_patches_copy_little_and_waste_little() {
         let mut value = Value::Whole(Box::default());
         let mut moves = 0;
         for length in 0..1 << 20 {

@@ -1,10 +1,13 @@
 //! The members of a sorted set, each with a score. A score is a written number and the increments of a counter on top of it, as the
 //! value of a [field](super::hash).
+//!
+//! - `table.rs`: the members of a large sorted set, and their order.
+//! - `writes.rs`, `commands.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
 
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
 
 pub(crate) mod commands;
-mod many;
+mod table;
 pub(crate) mod writes;
 
 use std::borrow::Cow;
@@ -25,9 +28,9 @@ use crate::collections::block::ENTRIES;
 use crate::collections::{Block, Container, Either};
 use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
-use many::{Many, is_before};
+use table::{Many, is_before};
 
-/// Maximum number of members, and most bytes of a name, of a sorted set that Redis stores in one piece.
+/// Maximum number of members, and maximum length of a name, of a sorted set that Redis stores as a listpack.
 const SMALL: (usize, usize) = (128, 64);
 
 /// The members of a sorted set. A member without a score is kept while its increments are needed.
@@ -56,7 +59,7 @@ pub(crate) enum ScoreChange<'a> {
 
 /// Reading.
 impl SortedSet {
-    /// Returns true if Redis would store the members in one piece.
+    /// Returns true if Redis would store the members as a listpack.
     pub(crate) fn is_small(&self) -> bool {
         let (max, longest) = SMALL;
         self.len() <= max && self.range(0..max).all(|(name, _)| name.len() <= longest)

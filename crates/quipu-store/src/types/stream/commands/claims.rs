@@ -121,7 +121,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
             claimed.taken.push((id, count));
         }
     }
-    // A Redis that is followed tells in this way what it has handed out.
+    // A Redis that this site replicates announces its deliveries in this way.
     let progress = (options.last > group.last).then(|| {
         let new: Vec<_> = stream.undelivered(group).take_while(|(id, _)| *id <= options.last).collect();
         Progress { last: options.last, ..progress_with(store, stream, group, &new) }

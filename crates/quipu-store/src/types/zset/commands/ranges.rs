@@ -72,7 +72,7 @@ impl<'a> Ends<'a> {
 }
 
 impl NameBound<'_> {
-    /// Returns true if a name comes before the range, or, for the range's last end, is not after it.
+    /// Returns true if a name comes before this end. `is_last` says whether the end is the upper one.
     fn is_after(&self, name: &[u8], is_last: bool) -> bool {
         match *self {
             Self::First => false,

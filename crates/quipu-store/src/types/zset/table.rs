@@ -1,4 +1,4 @@
-//! The members of a sorted set that is too large for a [block](crate::types::Block).
+//! The members of a sorted set that is too large for a [block](crate::collections::Block).
 //!
 //! Most members have one written score, or the increments of one site. These take little memory, and [`Scalar`] holds all others.
 
