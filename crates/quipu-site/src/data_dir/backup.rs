@@ -10,9 +10,6 @@ const ATTEMPTS: usize = 10;
 
 /// Copies a directory into an empty one, and calls `progress` with the number of bytes so far. The copy opens with the content of a moment
 /// between the call and its end.
-///
-/// # Errors
-/// An error of a disk.
 pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::Result<u64> {
     let mut attempts = 0;
     loop {

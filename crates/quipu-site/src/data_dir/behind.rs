@@ -9,17 +9,11 @@ use super::Files;
 const NAME: &str = "behind";
 
 /// Returns true if the directory has the mark.
-///
-/// # Errors
-/// An error of the disk.
 pub fn is_behind(files: &impl Files) -> io::Result<bool> {
     Ok(files.list()?.iter().any(|name| name == NAME))
 }
 
 /// Adds the mark durably, or removes it.
-///
-/// # Errors
-/// An error of the disk.
 pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
     match (is_behind(files)?, behind) {
         (true, false) => files.remove(NAME),

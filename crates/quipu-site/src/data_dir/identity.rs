@@ -23,9 +23,6 @@ struct Identity {
 /// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number `new`, and is
 /// [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the directories that it is a copy of,
 /// because they are not used any more.
-///
-/// # Errors
-/// An error of the disk.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
     let (mut known, is_same) = match files.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => (Identity::default(), true),

@@ -29,9 +29,6 @@ pub fn file_name(kind: &str, position: u64) -> String {
 }
 
 /// Returns true if the directory has the file that says what must be there, or has put it aside on a full disk.
-///
-/// # Errors
-/// An error of the disk.
 pub fn has_manifest(files: &impl Files) -> io::Result<bool> {
     Ok(files.list()?.iter().any(|name| name == Manifest::NAME || name == Manifest::OUTDATED))
 }

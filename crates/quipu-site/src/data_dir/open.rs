@@ -17,7 +17,7 @@ pub struct Found {
     pub content: Opened,
     /// The WAL, for its [`WalWriter`](super::WalWriter).
     pub tail: Tail,
-    /// The WAL builds on content that was lost before a [repair](super::repair). Another site must send it.
+    /// The WAL builds on content that was lost before a [repair](super::repair()). Another site must send it.
     pub lacks_snapshot: bool,
     /// The WAL ends with an incomplete write. Other sites may have what followed.
     pub is_torn: bool,
@@ -52,9 +52,6 @@ impl fmt::Display for OpenError {
 impl std::error::Error for OpenError {}
 
 /// Opens a directory, which may be empty. The store writes as `me`, under the same conditions as in [`Store::new`].
-///
-/// # Errors
-/// [`OpenError`] if something is missing or damaged.
 pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
     let must = Manifest::read(files).map_err(failed)?;
@@ -236,9 +233,6 @@ pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
 }
 
 /// Saves the site's name.
-///
-/// # Errors
-/// An error of the disk.
 pub fn write_name(files: &impl Files, name: &str) -> io::Result<()> {
     replace(files, "site", name.as_bytes())
 }

@@ -44,9 +44,6 @@ pub struct Lost {
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without them: it writes
 /// as this new incarnation, and founds a new cluster.
-///
-/// # Errors
-/// [`OpenError`] if a file cannot be read or written.
 pub fn repair<F: Files>(
     from: &F,
     to: &F,

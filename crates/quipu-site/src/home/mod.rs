@@ -9,10 +9,10 @@
 //! - **A site that stops recalls its requests,** and waits until each has a result. Elements in transit still reach their clients.
 //! - **Only a new link, a move and a stop go through all requests.** Blocked clients therefore cost nothing while they wait.
 //!
-//! This file has the side of the asking site, and `serve.rs` that of the home. They connect these parts:
+//! [`Homes`] connects these parts:
 //!
 //! - `routing.rs`: the place at which a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
-//! - `requests.rs`, `outbox.rs`: this site's requests. `orphans.rs`: those from before a restart. `inbox.rs`: those of others.
+//! - `requests.rs`: this site's requests. `orphans.rs`: those from before a restart. `inbox.rs`: those of others.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys.
 //! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks.
 //!
@@ -23,33 +23,36 @@ pub(crate) mod escrow;
 pub(crate) mod executor;
 mod inbox;
 mod orphans;
-mod outbox;
 pub(crate) mod readiness;
 mod requests;
 pub(crate) mod routing;
-mod serve;
 #[cfg(test)]
 mod tests;
 pub(crate) mod watch;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use quipu_crdt::{NodeName, ReplicaId};
+use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 use quipu_store::{Home, Store};
 
 use crate::protocol::{Now, Task};
 use crate::replica::{Cx, Replica};
-use crate::replication::Peers;
-use blocked::Blocked;
-use escrow::Escrow;
+use crate::replication::{Peer, Peers};
+use blocked::{Blocked, BlockedClient};
+use escrow::{Demand, Escrow};
 use executor::{Executor, error, is_null};
-use inbox::Inbox;
+use inbox::{Inbox, Received};
 use orphans::Orphans;
 use readiness::Readiness;
 use requests::Requests;
-pub(crate) use requests::Withdrawal;
 use routing::{home_of, is_elsewhere};
-use watch::Positions;
+use watch::{Positions, large_keys};
+
+pub(crate) use requests::Withdrawal;
+
+/// The first format whose releases send the key of a cancelled task.
+const CANCELS_WITH_KEY: u8 = 6;
 
 /// Maximum size of one request, in bytes. Sites that read only format 5 end a link at a message of 1 GB.
 const MAX_REQUEST: usize = 1000 << 20;
@@ -112,22 +115,6 @@ impl Homes {
         Self { readiness: Readiness::new(is_new, store, replica), ..Self::default() }
     }
 
-    /// Opens a request, or returns the name of its home if that cannot be reached.
-    pub(crate) fn ask(
-        &mut self,
-        task: Task,
-        store: &mut Store,
-        replica: &Replica,
-        peers: &Peers,
-        now: Now,
-    ) -> Result<u64, String> {
-        let home = home_of(&task, store, replica).unwrap_or_default();
-        if !peers.is_reachable(home, store) {
-            return Err(home.to_owned());
-        }
-        Ok(self.requests.open(task, store, replica, now))
-    }
-
     /// Returns the reply to a command that can block, or else the number of its request.
     pub(crate) fn wait(
         &mut self,
@@ -157,14 +144,6 @@ impl Homes {
             self.blocked.add(ReplyTo::own(number, store), task, &mut self.escrow, store);
         }
         Err(number)
-    }
-
-    pub(crate) fn withdraw(&mut self, number: u64, reason: Withdrawal, store: &mut Store, replica: &Replica) {
-        self.requests.withdraw(number, reason, &mut self.blocked, store, replica);
-    }
-
-    pub(crate) fn recall(&mut self, store: &mut Store, replica: &Replica) {
-        self.requests.recall(&mut self.blocked, store, replica);
     }
 
     /// Sends the requests that a home has to receive now.
@@ -222,5 +201,234 @@ impl Homes {
                 }
             }
         }
+    }
+
+    /// Receives requests of another site, which had this version and the results before the serial number `before`.
+    pub(crate) fn receive(
+        &mut self,
+        incarnation: ReplicaId,
+        before: u64,
+        version: VersionVector,
+        requests: Vec<(u64, Task)>,
+        peers: &Peers,
+        store: &mut Store,
+    ) {
+        let name = incarnation.node;
+        if self.inboxes.entry(name).or_default().set_incarnation(incarnation) {
+            self.forget_received(name, store);
+        }
+        let version = Arc::new(version);
+        let known = peers.get(name).map_or(0, Peer::known);
+        let inbox = self.inboxes.entry(name).or_default();
+        for (number, task) in requests {
+            let to = ReplyTo { incarnation, number, before };
+            // The other site has the same limit, unless it runs an older release. It repeats what is left out here.
+            if inbox.bytes() < self.limits.open || task.commands.is_empty() {
+                inbox.add(Received { version: Arc::clone(&version), known, to, task });
+            }
+        }
+    }
+
+    /// Answers a site that has buyers for a stock.
+    pub(crate) fn receive_demand(&self, name: NodeName, stock: &[u8], demand: Demand, cx: &mut Cx<'_>) {
+        if !cx.replica.is_loading() {
+            escrow::grant(name, stock, demand, !self.blocked.buyers(stock).is_empty(), cx);
+        }
+    }
+
+    /// Ends the own requests that have a result, executes the received ones, and judges buyers.
+    pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        self.requests.take_results(&mut self.blocked, cx);
+        self.orphans.settle(peers, cx);
+        self.positions.note(cx.wal.end(), cx.now);
+        self.follow_moves(cx);
+        let has_work = cx.store.watches.has_ready()
+            || self.blocked.is_stalled()
+            || self.inboxes.values().any(Inbox::has_requests);
+        if has_work && !cx.replica.is_loading() {
+            cx.store.set_time(cx.now.wall);
+            // Blocked clients come before new requests.
+            self.serve_blocked(peers, cx);
+            self.serve_inboxes(peers, cx);
+        }
+        self.judge_buyers(peers, cx);
+    }
+
+    /// Serves the blocked clients for whom there are elements now, and commits the results.
+    pub(crate) fn serve_blocked(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        self.serve_ready_keys(peers, cx);
+        self.commit_results(cx);
+    }
+
+    /// Refuses the buyers for whom there are too few units, and begins the next round for the others.
+    pub(crate) fn judge_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        for stock in self.escrow.stocks() {
+            let buyers = self.blocked.buyers(&stock);
+            if buyers.is_empty() {
+                self.escrow.expire(&stock, cx.now.steady);
+            } else if self.decides(cx) {
+                // A site that does not have what the linked ones know may not even know all members.
+                let verdict = self.escrow.judge(&stock, &buyers, self.blocked.newest(), peers, cx);
+                for (ticket, refusal) in verdict.refused {
+                    if let Some(buyer) = self.blocked.take(ticket, cx.store) {
+                        self.reply(buyer.to, error(&refusal), cx);
+                    }
+                }
+                if verdict.can_sell {
+                    cx.store.watches.note_ready(&stock);
+                }
+            }
+        }
+        self.commit_results(cx);
+    }
+
+    pub(crate) const fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    const fn decides(&self, cx: &Cx<'_>) -> bool {
+        self.readiness.decides(cx.store, cx.replica)
+    }
+
+    /// Forgets the requests and the blocked clients of a site.
+    fn forget_received(&mut self, name: NodeName, store: &mut Store) {
+        self.blocked.remove_if(store, |client, _| client.to.incarnation.node == name);
+        self.inboxes.entry(name).and_modify(Inbox::clear);
+    }
+
+    /// Executes a task and replies, unless its client has to wait for an element.
+    fn run_or_block(&mut self, to: ReplyTo, task: Task, peers: &Peers, cx: &mut Cx<'_>) {
+        let reply = self.run(&task, peers, cx);
+        if task.waits().is_some() && is_null(&reply) {
+            self.blocked.add(to, task, &mut self.escrow, cx.store);
+        } else {
+            self.reply(to, reply, cx);
+        }
+    }
+
+    /// Replies to a request. For a client of another site, the reply becomes a change, which is committed later.
+    fn reply(&mut self, to: ReplyTo, reply: Vec<u8>, cx: &mut Cx<'_>) {
+        let ReplyTo { incarnation, number, before } = to;
+        if incarnation == cx.store.id() {
+            return self.requests.end_own(number, reply, &mut self.blocked, cx);
+        }
+        cx.store.answer(incarnation, number, before, &reply);
+        self.inboxes.entry(incarnation.node).or_default().note_result(&reply);
+    }
+
+    fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
+        self.executor.run(task, &self.readiness, cx.store, cx.replica, peers, cx.out)
+    }
+
+    /// Appends new results to the WAL. Others get them once they are durable.
+    fn commit_results(&mut self, cx: &mut Cx<'_>) {
+        if self.inboxes.values().any(Inbox::has_uncommitted) {
+            cx.commit();
+            cx.replica.holdback.note_results(cx.wal.end());
+            self.inboxes.values_mut().for_each(|inbox| inbox.note_commit(cx.wal.end()));
+        }
+    }
+
+    /// Executes the received requests whose version this site has.
+    fn serve_inboxes(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
+            while self.decides(cx)
+                && !self.is_congested(name, peers)
+                && let Some(request) = self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store))
+            {
+                self.serve_request(request, peers, cx);
+                // The request can have added elements.
+                self.serve_ready_keys(peers, cx);
+            }
+        }
+        self.commit_results(cx);
+    }
+
+    fn serve_request(&mut self, request: Received, peers: &Peers, cx: &mut Cx<'_>) {
+        let Received { version, known, to, mut task } = request;
+        let is_for_us = if task.commands.is_empty() {
+            // After a move, the new home may have run the cancelled task, so only that site can say that there is no result.
+            let has_key = peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+            !(has_key && is_elsewhere(&task, cx.store, cx.replica))
+        } else {
+            !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(to.id())
+        };
+        if !is_for_us || cx.store.answers.is_answered(to.incarnation, to.number) {
+            return;
+        }
+        self.blocked.remove(to.id(), cx.store);
+        if large_keys(&task).next().is_some() {
+            // The comparison reads the latest changes from the WAL.
+            self.commit_results(cx);
+            cx.commit();
+            self.positions.check(&mut task, &version, known, cx);
+        }
+        self.run_or_block(to, task, peers, cx);
+    }
+
+    /// Serves the blocked clients for whom there are elements now. The caller commits the results.
+    fn serve_ready_keys(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+        while self.decides(cx)
+            && let Some(name) = self.blocked.pop_stalled()
+        {
+            cx.store.watches.note_ready(&name);
+        }
+        while cx.store.watches.has_ready() && !cx.replica.is_loading() {
+            if cx.store.watches.take_swapped() {
+                self.blocked.follow_databases(&mut self.escrow, cx.store);
+            }
+            for name in cx.store.watches.take_ready() {
+                self.serve_key(&name, peers, cx);
+            }
+        }
+    }
+
+    /// Serves the clients that wait for what a key has, in the order in which they came.
+    fn serve_key(&mut self, name: &[u8], peers: &Peers, cx: &mut Cx<'_>) {
+        let mut firsts = self.blocked.firsts(name);
+        while let Some((ticket, wanted)) = firsts.pop_first() {
+            #[cfg(test)]
+            crate::testing::count_work();
+            if !wanted.is_offered(cx.store, name) {
+                continue;
+            }
+            // `XREAD` decides nothing, unless its key has a home.
+            let only_reads = |task: &Task| {
+                task.waits().is_some_and(|command| !command.writes)
+                    && home_of(task, cx.store, cx.replica).is_none()
+            };
+            if !self.decides(cx) && !self.blocked.task(ticket).is_some_and(only_reads) {
+                self.blocked.stall(name);
+                continue;
+            }
+            if let Some(client) = self.blocked.take(ticket, cx.store) {
+                self.serve_client(client, wanted.lost(cx.store, name), peers, cx);
+            }
+            firsts.extend(self.blocked.first(name, &wanted).map(|ticket| (ticket, wanted)));
+        }
+    }
+
+    /// Executes the command of a client that has waited, or replies with the error `lost`.
+    fn serve_client(&mut self, client: BlockedClient, lost: Option<&str>, peers: &Peers, cx: &mut Cx<'_>) {
+        let BlockedClient { to, task, .. } = client;
+        let is_remote = to.incarnation != cx.store.id();
+        if is_elsewhere(&task, cx.store, cx.replica)
+            || is_remote && (self.is_closed || cx.store.answers.is_answered(to.incarnation, to.number))
+        {
+            return;
+        }
+        if is_remote && lost.is_none() && self.is_congested(to.incarnation.node, peers) {
+            // The task is a received request again, and runs once its site is no longer congested.
+            let request = Received { version: Arc::default(), known: 0, to, task };
+            return self.inboxes.entry(to.incarnation.node).or_default().add(request);
+        }
+        let reply = lost.map_or_else(|| self.run(&task, peers, cx), error);
+        self.reply(to, reply, cx);
+    }
+
+    /// Returns true if a site has to confirm results before it gets more.
+    fn is_congested(&mut self, name: NodeName, peers: &Peers) -> bool {
+        let known = peers.get(name).map_or(0, Peer::known);
+        self.inboxes.get_mut(&name).is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
     }
 }

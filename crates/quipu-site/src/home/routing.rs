@@ -66,7 +66,7 @@ pub(crate) fn place_of(store: &Store, key: &[u8], decides: bool, is_bound: bool)
 }
 
 /// Returns the home of a task, if there is one.
-pub(super) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
+pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
     let (prefix, home) = store.homes.home_of(&task.key)?;
     let is_bound =
         !(home.site.is_empty() || prefix.is_empty() && task.waits_everywhere() || replica.only_reads());

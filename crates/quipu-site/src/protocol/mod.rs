@@ -1,19 +1,19 @@
 //! The data that enters and leaves a site.
 //!
-//! - `event.rs`: inputs and effects. `time.rs`: clock readings.
+//! - `event.rs`: inputs and effects, also those of a shared log's engine. `time.rs`: clock readings.
 //! - `message.rs`: messages between sites. `task.rs`: commands for a home.
-//! - `engine.rs`: requests to the engine of a shared log, and its replies.
 //!
 //! Imports: nothing.
 
-mod engine;
 mod event;
 mod message;
 mod task;
 mod time;
 
-pub use engine::{EngineReply, EngineRequest, SnapshotStep, StoredMessage};
-pub use event::{CLOCKS_DIFFER, Effect, IN_SYNC, Input, Outcome, Reason};
+pub use event::{
+    CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, Outcome, Reason, SnapshotStep,
+    StoredMessage,
+};
 pub(crate) use message::EXTENDED_MESSAGES;
 pub use message::{Class, Divergence, Hello, Message, READERS};
 pub(crate) use task::arg_slices;

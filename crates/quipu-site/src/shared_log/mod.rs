@@ -14,13 +14,12 @@
 //!
 //! Read-only sites append nothing, are no members and have no links. Others do not know them, so there can be any number.
 //!
-//! `load.rs` and `save.rs` handle snapshots, `parts.rs` large contents, `loss.rs` messages that the engine has removed, and
-//! `keepalive.rs` absent members.
+//! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots, `parts.rs` splits large
+//! contents, `loss.rs` handles messages that the engine has removed, and `keepalive.rs` absent members.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `settings`, `snapshot`.
 
 mod keepalive;
-mod load;
 mod loss;
 mod parts;
 mod save;
@@ -34,17 +33,26 @@ use quipu_store::{Frame, Store};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Now, Reason, StoredMessage};
+use crate::protocol::{Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, StoredMessage};
 use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{Peers, Progress};
 use crate::settings::ON_SHARED_LOG;
 use crate::snapshot::Snapshots;
-pub(crate) use keepalive::KEEPALIVES;
 use keepalive::Keepalives;
-use load::Newest;
 use loss::Loss;
 use parts::{Assembled, Incoming, Outgoing};
-use save::Saver;
+use save::{Saver, Title};
+
+pub(crate) use keepalive::KEEPALIVES;
+
+const DAMAGED: &str = "a damaged snapshot";
+
+const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
+    start the site with an empty data directory";
+
+/// Time for which a site may lack changes of the newest snapshot before it loads that, in milliseconds. They can be in a message
+/// that comes later.
+const GAP: u64 = 2000;
 
 /// Bounds of the time before the next session, in milliseconds.
 const RETRY: std::ops::Range<u64> = 100..500;
@@ -133,6 +141,16 @@ struct Head<'a> {
     snapshot: Option<(u64, &'a Bytes)>,
 }
 
+/// The newest complete snapshot.
+struct Newest {
+    /// The position up to which the snapshot covers the shared log.
+    position: u64,
+    /// The version that the snapshot had when it began.
+    version: VersionVector,
+    /// True if this site has made the snapshot, and the next message must announce it.
+    is_unannounced: bool,
+}
+
 impl SharedLog {
     /// Receives a reply of the engine.
     pub(crate) fn receive(
@@ -174,7 +192,7 @@ impl SharedLog {
         if !self.is_open() || self.reload_if_behind(cx) {
             return;
         }
-        let is_first = peers.linked().all(|(name, peer)| !peer.is_on_shared_log() || name > cx.name());
+        let is_first = peers.is_first_on_shared_log(cx.name());
         let is_due = if self.has_gap() {
             self.loss.may_close_gap(is_first, peers, cx)
         } else {
@@ -494,6 +512,132 @@ impl SharedLog {
             "the shared log belongs to another cluster: to keep this site's data, give the log another name at all sites \
              that have it; to join the other cluster instead, start with an empty data directory",
         ))
+    }
+
+    fn note_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
+        self.note_seen(&version, now);
+        self.saver.note_snapshot(position, now.steady);
+        self.newest = Some(Newest { position, version, is_unannounced: is_own });
+    }
+
+    /// Receives a part of the newest snapshot, or learns that there is none.
+    fn load(&mut self, part: Option<&[u8]>, snapshots: &mut Snapshots, peers: &mut Peers, cx: &mut Cx<'_>) {
+        let result = match self.stage {
+            Stage::Choosing => self.choose(part, cx),
+            Stage::Loading => self.load_part(part, snapshots, peers, cx),
+            _ => Ok(()),
+        };
+        if let Err(text) = result {
+            show(text, cx);
+            self.end_session(cx.now.steady + GAP);
+        }
+    }
+
+    /// Begins a session that loads the newest snapshot, if that has changes which never arrived here. Returns true in that case.
+    fn reload_if_behind(&mut self, cx: &Cx<'_>) -> bool {
+        if !self.lacks_snapshot(cx.store) {
+            self.behind_since = None;
+            return false;
+        }
+        let is_due = cx.now.steady >= *self.behind_since.get_or_insert(cx.now.steady) + GAP;
+        if is_due {
+            self.reload(cx.now);
+        }
+        is_due
+    }
+
+    /// Ends the session. The next one loads the newest snapshot.
+    fn reload(&mut self, now: Now) {
+        self.must_load = true;
+        self.end_session(now.steady);
+    }
+
+    /// Returns true if the newest snapshot has changes that this site lacks.
+    fn lacks_snapshot(&self, store: &Store) -> bool {
+        self.newest.as_ref().is_some_and(|newest| !store.knows(&newest.version))
+    }
+
+    /// Returns the position up to which the newest snapshot covers the shared log, or 0.
+    fn covered(&self) -> u64 {
+        self.newest.as_ref().map_or(0, |newest| newest.position)
+    }
+
+    /// Loads the whole snapshot if this site lacks changes that may be nowhere else, and otherwise reads the messages.
+    fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), String> {
+        let title: Option<Title<'_>> = title.map(postcard::from_bytes).transpose().map_err(|_| DAMAGED)?;
+        let position = title.as_ref().map_or(0, |title| title.mark.position);
+        if self.covered() > position {
+            // The engine has lost the newest snapshot.
+            self.forget(cx.now);
+        }
+        self.is_snapshot_ahead |= position >= self.fence;
+        if self.is_snapshot_ahead {
+            self.saver.require();
+        }
+        if let Some(title) = title {
+            self.check_cluster(title.cluster, cx.store).map_err(|reason| reason.text)?;
+            let version: VersionVector = wire::decode(title.version).map_err(|_| DAMAGED)?;
+            self.note_snapshot(position, version.clone(), false, cx.now);
+            self.checksum = title.mark.checksum;
+            if members::cluster(cx.store) == 0 || self.must_load {
+                self.stage = Stage::Loading;
+                request(EngineRequest::LoadMore, cx);
+                return Ok(());
+            }
+            if cx.store.knows(&version) && self.read.position < position && !self.is_snapshot_ahead {
+                self.read = title.mark;
+                self.incoming = Incoming::default();
+                // The messages that were read before are not compared, so they can be lost.
+                self.seen = version;
+                self.reset_progress(cx.now);
+            }
+        }
+        self.begin_to_read(cx);
+        Ok(())
+    }
+
+    fn load_part(
+        &mut self,
+        part: Option<&[u8]>,
+        snapshots: &mut Snapshots,
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), String> {
+        let (incarnation, seed) = cx.new_incarnation();
+        match part.and_then(Message::decode).ok_or(DAMAGED)? {
+            Message::SnapshotHead(head) => {
+                let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
+                self.loading = Some(Box::new(store));
+            }
+            Message::SnapshotChunk(chunk) => {
+                self.loading.as_mut().ok_or(DAMAGED)?.add_chunk(chunk).map_err(|error| error.to_string())?;
+            }
+            Message::SnapshotEnd(version) => {
+                let target = wire::decode(version).map_err(|_| DAMAGED)?;
+                let store = self.loading.take().ok_or(DAMAGED)?;
+                let position =
+                    self.newest.as_ref().map(|newest| newest.position).filter(|_| !self.is_snapshot_ahead);
+                self.read =
+                    position.map(|position| Mark { position, checksum: self.checksum }).unwrap_or_default();
+                self.incoming = Incoming::default();
+                if !snapshots.install(*store, target, peers, cx) {
+                    return Err(DIVERGED.to_owned());
+                }
+                self.begin_to_read(cx);
+                return Ok(());
+            }
+            _ => return Err(DAMAGED.to_owned()),
+        }
+        request(EngineRequest::LoadMore, cx);
+        Ok(())
+    }
+
+    /// Reads on behind the last message. That message comes again, to be compared.
+    fn begin_to_read(&mut self, cx: &mut Cx<'_>) {
+        self.stage = Stage::Reading;
+        self.must_load = false;
+        self.behind_since = None;
+        request(EngineRequest::Read(self.read.position - u64::from(self.read.checksum.is_some())), cx);
     }
 }
 

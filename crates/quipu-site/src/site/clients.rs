@@ -11,7 +11,7 @@ use super::Site;
 use crate::home::executor::{self, Guard};
 use crate::home::readiness::HomeState;
 use crate::home::routing::{self, Place};
-use crate::home::{Withdrawal, escrow, watch};
+use crate::home::{Homes, Withdrawal, escrow, watch};
 use crate::protocol::{Effect, Now, Task};
 use crate::replica::{Cx, Refusal};
 use crate::wal::Wal;
@@ -75,7 +75,11 @@ impl Site {
     /// # Errors
     /// The name of the home, if it cannot be reached. The commands do not run then.
     pub fn ask(&mut self, task: Task, now: Now) -> Result<u64, String> {
-        self.homes.ask(task, &mut self.store, &self.replica, &self.peers, now)
+        let home = routing::home_of(&task, &self.store, &self.replica).unwrap_or_default();
+        if !self.is_reachable(home) {
+            return Err(home.to_owned());
+        }
+        Ok(self.homes.requests.open(task, &mut self.store, &self.replica, now))
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise returns the number of
@@ -93,13 +97,15 @@ impl Site {
     /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an element that is on its
     /// way, or an empty reply. Otherwise there is none.
     pub fn end_waiting(&mut self, number: u64) -> bool {
-        self.homes.withdraw(number, Withdrawal::TimedOut, &mut self.store, &self.replica);
+        let Homes { requests, blocked, .. } = &mut self.homes;
+        requests.withdraw(number, Withdrawal::TimedOut, blocked, &mut self.store, &self.replica);
         self.homes.requests.home_of(number).is_some_and(|home| self.is_reachable(home.as_str()))
     }
 
     /// Notes that the client of a request has gone.
     pub fn abandon(&mut self, number: u64) {
-        self.homes.withdraw(number, Withdrawal::Cancelled, &mut self.store, &self.replica);
+        let Homes { requests, blocked, .. } = &mut self.homes;
+        requests.withdraw(number, Withdrawal::Cancelled, blocked, &mut self.store, &self.replica);
     }
 
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to the end from which it came. One
@@ -172,7 +178,7 @@ impl Site {
     /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the home has already taken one
     /// still get it. The others get no answer.
     pub fn recall_requests(&mut self) {
-        self.homes.recall(&mut self.store, &self.replica);
+        self.homes.requests.recall(&mut self.homes.blocked, &mut self.store, &self.replica);
     }
 
     /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result yet: true if its home is

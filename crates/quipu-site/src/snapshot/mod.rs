@@ -1,6 +1,6 @@
 //! Snapshots: a site saves one in its data directory, and receives one if it lacks more than the WAL of another site has.
 //!
-//! `rejoin.rs` decides when a received snapshot is merged with the own content. Each peer sends its own (`replication/peer.rs`).
+//! `rejoin.rs` decides when a received snapshot is merged with the own content. Each peer sends its own (`replication/peers.rs`).
 //!
 //! Imports: `protocol`, `replica`, `replication`.
 
