@@ -9,7 +9,7 @@ impl World {
     /// Makes a backup of a home, or restores it. Another site has all its decisions, and links late.
     pub(crate) fn restore_home(&mut self, any: usize) {
         self.cuts.clear();
-        let site = self.running().into_iter().find(|at| self.site(*at).store.is_home()).unwrap_or(any);
+        let site = self.running().into_iter().find(|at| self.site(*at).store.homes.has_own()).unwrap_or(any);
         if self.places[site].backup.is_none() {
             return self.restore(site);
         }

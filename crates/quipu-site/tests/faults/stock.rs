@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quipu_site::{Outcome, Site, Task, Wal as _};
-use quipu_store::{Replies, Reply, play};
+use quipu_store::{Replies, Reply, play, stock_of};
 use serde_bytes::ByteBuf;
 
 use crate::classes::Event;
@@ -210,7 +210,7 @@ impl World {
             let at = self.rng.usize(..self.places.len());
             // A buyer gets no answer if the site is filled meanwhile, and tries again.
             for _ in 0..3 {
-                let left = self.site(at).store.stock(name.as_bytes()).left();
+                let left = stock_of(&self.site(at).store, name.as_bytes()).left();
                 if left > 0 {
                     self.link_all()?;
                     self.buy(at, key, left);
@@ -220,7 +220,7 @@ impl World {
             self.running().into_iter().for_each(|at| self.sync(at));
             let counts = self.escrow.counts[key];
             let Counts { added, sold, unknown } = counts;
-            let rest = self.site(at).store.stock(name.as_bytes());
+            let rest = stock_of(&self.site(at).store, name.as_bytes());
             if rest.left() > 0 {
                 return Err(format!("{rest:?} of {name} cannot be sold at s{at}"));
             }
