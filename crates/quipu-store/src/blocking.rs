@@ -39,7 +39,7 @@ impl Wanted {
         command: &CommandSpec,
         args: &[&[u8]],
     ) -> Vec<(Vec<u8>, Self)> {
-        let what = match (command.pieces(args), command.reading(args)) {
+        let what = match (command.units(args), command.reading(args)) {
             (Some(count), _) => What::Units(count),
             (_, Some(Reading { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
             (_, Some(reading)) => {

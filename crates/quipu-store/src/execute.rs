@@ -2,7 +2,7 @@
 //!
 //! Imports: `command`, `database`, `protocol`, `script`, `store`.
 
-use crate::command::{Command, CommandSpec};
+use crate::command::CommandSpec;
 use crate::database::Database;
 use crate::protocol::{Failure, Output};
 use crate::script::{DirectCaller, Script};
@@ -13,7 +13,7 @@ use crate::store::Store;
 /// Errors are replies with the text that Redis uses. A command that fails changes nothing.
 pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
     let Some((name, args)) = call.split_first() else { return };
-    match Command::find(call) {
+    match CommandSpec::find(call) {
         None => out.error(&Failure::unknown_command(name, args).to_string()),
         Some(command) => run(store, database, command, args, out),
     }

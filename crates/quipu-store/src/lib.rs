@@ -88,7 +88,7 @@ mod varint;
 pub use blocking::{Wanted, with_places};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, Channels, Command, CommandGroup, CommandSpec, CommandTable, Event, Section, Shards,
+    Blocking, COMMANDS, Channels, CommandGroup, CommandSpec, CommandTable, Event, Routing, Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -96,7 +96,9 @@ pub use digest::{digest, is_small};
 pub use execute::{execute, run};
 pub use format::{FORMAT, HOMES, OLDEST};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
+pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
+pub use generic::keys::{matching_keys, scan_keys};
 pub use keyspace::Keyspace;
 pub use number::parse_integer;
 pub use protocol::{Output, Recording, Replies, Reply, fits, play};

@@ -13,23 +13,22 @@ const FIELD: &[u8] = b"\0aclfile";
 
 /// Reads the lines of a file. Returns all errors as one text.
 fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
-    let (mut users, mut problems) = (BTreeMap::new(), Vec::new());
+    let (mut users, mut errors) = (BTreeMap::new(), Vec::new());
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let ["user", user, rules @ ..] = &words[..] else {
-            problems
-                .push(format!("{name}:{number} should start with user keyword followed by the username. "));
+            errors.push(format!("{name}:{number} should start with user keyword followed by the username. "));
             continue;
         };
         let mut new = User::new(catalog);
-        if let Err(problem) = new.apply_all(rules) {
-            problems.push(format!("{name}:{number}: {problem}. "));
+        if let Err(error) = new.apply_all(rules) {
+            errors.push(format!("{name}:{number}: {error}. "));
         }
         if users.insert((*user).to_owned(), new).is_some() {
-            problems.push(format!("WARNING: Duplicate user '{user}' found on line {number}. "));
+            errors.push(format!("WARNING: Duplicate user '{user}' found on line {number}. "));
         }
     }
-    if problems.is_empty() { Ok(users) } else { Err(problems.concat()) }
+    if errors.is_empty() { Ok(users) } else { Err(errors.concat()) }
 }
 
 /// Returns the text of a file, and its users.
@@ -80,14 +79,13 @@ mod tests {
     fn a_file_is_read_whole_or_not_at_all() {
         let users = parse(catalog(), "f", "user alice on nopass ~* +@all\n\nuser default off\r\n").unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
-        let problems =
-            parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing").err().unwrap();
+        let errors = parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing").err().unwrap();
         for part in [
             "f:2 should start",
             "Duplicate user 'a' found on line 3",
             "f:4: Error in ACL SETUSER modifier '+nothing'",
         ] {
-            assert!(problems.contains(part), "{problems}");
+            assert!(errors.contains(part), "{errors}");
         }
     }
 }

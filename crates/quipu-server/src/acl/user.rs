@@ -86,7 +86,7 @@ impl User {
         for rule in joined(rules)? {
             changed
                 .apply(&rule)
-                .map_err(|problem| format!("Error in ACL SETUSER modifier '{rule}': {problem}"))?;
+                .map_err(|error| format!("Error in ACL SETUSER modifier '{rule}': {error}"))?;
         }
         *self = changed;
         Ok(())
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn wrong_rules_change_nothing() {
-        for (rules, problem) in [
+        for (rules, error) in [
             (
                 "on +nothing",
                 "Error in ACL SETUSER modifier '+nothing': Unknown command or category name in ACL",
@@ -245,7 +245,7 @@ mod tests {
             ("on (~a", "Unmatched parenthesis in acl selector starting at '(~a'."),
         ] {
             let mut user = User::new(catalog());
-            assert_eq!(user.apply_all(&rules.split(' ').collect::<Vec<_>>()), Err(problem.to_owned()));
+            assert_eq!(user.apply_all(&rules.split(' ').collect::<Vec<_>>()), Err(error.to_owned()));
             assert_eq!(user.shown(), "off resetchannels -@all");
         }
     }

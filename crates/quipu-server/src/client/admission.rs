@@ -12,7 +12,7 @@ use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::tasks::POLL_INTERVAL;
 
-/// The fate of a command.
+/// The decision about a command.
 pub(super) enum Admission {
     Run,
     /// The command is tried again later.
@@ -36,18 +36,18 @@ pub(super) fn admit(
     }
     let max = server.global.config.max_commands;
     if max > 0
-        && let Some(problem) = session.client.check_rate(max, session.shard(server).site.store.now())
+        && let Some(error) = session.client.check_rate(max, session.shard(server).site.store.now())
     {
-        return Admission::Refuse(problem);
+        return Admission::Refuse(error);
     }
-    if let Err(problem) = check(server, session, command, args) {
+    if let Err(error) = check(server, session, command, args) {
         let (shard, global) = session.shard_mut(server);
-        return if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(problem) };
+        return if shard.has_new_room(global) { Admission::Wait } else { Admission::Refuse(error) };
     }
     if !command.has(flag::NO_AUTH)
-        && let Some(problem) = server.deny(&session.client, command, args, Occasion::Sent)
+        && let Some(error) = server.deny(&session.client, command, args, Occasion::Sent)
     {
-        return Admission::Refuse(problem);
+        return Admission::Refuse(error);
     }
     let shard = session.shard(server);
     let global = &server.global;
@@ -74,7 +74,7 @@ fn check(server: &Server, session: &Session, command: &CommandSpec, args: &[&[u8
     if !session.is_authorized && !command.has(flag::NO_AUTH) {
         return Err("NOAUTH Authentication required.".to_owned());
     }
-    if !session.out.is_resp3 && !session.subscriptions.is_empty() && !command.has(flag::ALLOW_SUBSCRIBED) {
+    if session.is_only_subscriber() && !command.has(flag::ALLOW_SUBSCRIBED) {
         return Err(format!(
             "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
             command.name
@@ -89,9 +89,9 @@ fn check(server: &Server, session: &Session, command: &CommandSpec, args: &[&[u8
     // The argument of a move is a prefix of keys in all ranges.
     if server.ranges.is_some()
         && !command.has(flag::MOVES_HOME)
-        && let Some(problem) = server.misplaced(&session.client, command.keys_of(args))
+        && let Some(error) = server.misplaced(&session.client, command.keys_of(args))
     {
-        return Err(problem);
+        return Err(error);
     }
     let shard = session.shard(server);
     let config = &server.global.config;

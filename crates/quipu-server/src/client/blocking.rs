@@ -4,7 +4,8 @@ use quipu_site::{Outcome, Place, SEVERAL, Wal};
 use quipu_store::{CommandSpec, Database, Output, play};
 
 use super::forward::to_owned;
-use super::session::{After, Session};
+use super::pipeline::Stop;
+use super::session::Session;
 use super::wait_for::WaitFor;
 use crate::clock::now;
 use crate::server::Server;
@@ -20,7 +21,7 @@ impl Session {
     ) {
         let millis = match command.timeout(&args[1..]) {
             Ok(millis) => millis,
-            Err(problem) => return self.out.error(&problem),
+            Err(error) => return self.out.error(&error),
         };
         if self.place(self.shard(server), command, args) == Place::Several {
             return self.out.error(SEVERAL);
@@ -28,7 +29,7 @@ impl Session {
         let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
         let task = self.task(server, key.to_vec(), vec![to_owned(args)], None);
         let (shard, global) = self.shard_mut(server);
-        if command.pieces(&args[1..]).is_none() {
+        if command.units(&args[1..]).is_none() {
             command.sources(&args[1..]).for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
         }
         match shard.with_events(global, database, command, args, |site| site.wait(task.clone(), now())) {
@@ -42,7 +43,7 @@ impl Session {
             Err(number) => {
                 shard.requests.block(number, &self.client, task.clone());
                 self.asked = Some((number, task));
-                self.after = After::Wait(WaitFor::Element(number), millis);
+                self.stop = Some(Stop::Wait(WaitFor::Element(number), millis));
                 if shard.site.may_forward() || shard.site.has_buyers() {
                     // A link sends the request.
                     shard.notify_progress();

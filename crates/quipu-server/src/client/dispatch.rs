@@ -4,61 +4,67 @@ use quipu_store::{CommandSpec, Database, Output, flag};
 
 use super::admission::{Admission, admit};
 use super::commands::sites;
-use super::session::{After, Session};
+use super::pipeline::Stop;
+use super::session::Session;
 use super::{commands, fan_out};
 use crate::clock;
+use crate::registry::client::Client;
 use crate::server::Server;
 
 impl Session {
     /// Executes a command and writes its reply.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(super) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> After {
+    pub(super) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) {
         if args.is_empty() {
-            return After::Go;
+            return;
         }
         server.global.counters.commands += 1;
         let Some(command) = self.find(args) else {
-            self.transaction.spoil();
+            self.transaction.abort_at_exec();
             // The store writes the error for unknown commands.
             quipu_store::execute(self.store(server), Database::STORED, args, &mut self.out);
-            return After::Go;
+            return;
         };
         match admit(server, self, command, args) {
-            Admission::Wait => return After::Retry,
-            Admission::Refuse(problem) => {
-                if !sites::move_home_unlogged(server, self, command, args, &problem) {
-                    self.refuse(server, command, &problem);
+            Admission::Wait => self.stop = Some(Stop::Retry),
+            Admission::Refuse(error) => {
+                if !sites::move_home_unlogged(server, self, command, args, &error) {
+                    self.refuse(server, command, &error);
                 }
             }
             Admission::Run if self.transaction.is_open() && !command.has(flag::NO_QUEUE) => {
                 match self.transaction.push(command, args) {
                     Ok(()) => self.out.status("QUEUED"),
-                    Err(problem) => self.refuse(server, command, problem),
+                    Err(error) => self.refuse(server, command, error),
                 }
                 self.show_state();
             }
-            Admission::Run => {
-                if !(server.shards.has_several() && fan_out::run(server, self, command, args)) {
-                    self.run(server, command, args);
-                }
-            }
+            Admission::Run => self.route(server, command, args),
         }
-        if matches!(self.after, After::Go) { After::Go } else { std::mem::take(&mut self.after) }
     }
 
     /// Replies with an error, which also ends the transaction or makes it fail.
     #[cold]
-    fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, problem: &str) {
+    fn refuse(&mut self, server: &mut Server, command: &'static CommandSpec, error: &str) {
         server.command_stats.refuse(command);
         if command.has(flag::RUNS_QUEUE) {
             self.transaction.end(&mut server.shards);
             self.show_state();
-            let problem = problem.strip_prefix("ERR ").unwrap_or(problem);
-            self.out.error(&format!("EXECABORT Transaction discarded because of: {problem}"));
+            let error = error.strip_prefix("ERR ").unwrap_or(error);
+            self.out.error(&format!("EXECABORT Transaction discarded because of: {error}"));
         } else {
-            self.transaction.spoil();
-            self.out.error(problem);
+            self.transaction.abort_at_exec();
+            self.out.error(error);
+        }
+    }
+
+    /// Runs an admitted command in the shards that it concerns.
+    #[expect(clippy::inline_always, reason = "each command passes here")]
+    #[inline(always)]
+    pub(super) fn route(&mut self, server: &mut Server, command: &'static CommandSpec, args: &[&[u8]]) {
+        if !(server.shards.has_several() && fan_out::run(server, self, command, args)) {
+            self.run(server, command, args);
         }
     }
 
@@ -75,11 +81,11 @@ impl Session {
         } else {
             self.perform(server, command, args);
         }
-        if self.out.bytes.get(start) == Some(&b'-') {
+        if let Some(error) = self.out.error_at(start) {
             server.command_stats.fail(command);
             if self.transaction.is_running() {
                 // The reply to EXEC itself is a list.
-                server.command_stats.note_error(&self.out.bytes[start..]);
+                server.command_stats.note_error(error);
             }
         }
     }
@@ -93,8 +99,16 @@ impl Session {
         if command.is_script() {
             return self.run_script(server, command, args);
         }
+        if server.shards.has_several()
+            && let Some(result) = fan_out::read_keys(server, self, command, args)
+        {
+            return commands::respond(result, &mut self.out);
+        }
         let (shard, global) = self.shard_mut(server);
-        let Some(database) = self.selected(&shard.site.store) else { return };
+        let database = match shard.site.store.database(self.database) {
+            Ok(database) => database,
+            Err(error) => return self.out.error(error),
+        };
         // In a transaction, nothing waits.
         if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
             return self.run_blocking(server, database, command, args);
@@ -115,7 +129,7 @@ impl Session {
         }
     }
 
-    /// Runs a command for those who measure it, or follow keys or commands.
+    /// Runs a command that is timed, tracked or monitored.
     #[inline(never)]
     fn run_observed(
         &mut self,
@@ -147,19 +161,10 @@ impl Session {
         }
         if let Some(took) = begin.map(|begin| begin.elapsed()) {
             server.command_stats.time(command, took);
-            server.global.latency.note(
-                if command.is_quick() { "fast-command" } else { "command" },
-                took,
-                now,
-            );
-            server.slow.note(
-                took,
-                now,
-                &self.client.address,
-                &self.client.profile.name.borrow(),
-                args,
-                command.secrets_from(args),
-            );
+            let event = if command.is_quick() { "fast-command" } else { "command" };
+            server.global.latency.note(event, took, now);
+            let Client { address, profile, .. } = &*self.client;
+            server.slow.note(took, now, address, &profile.name.borrow(), args, command.secrets_from(args));
         }
     }
 

@@ -1,11 +1,9 @@
 //! The shards of a command, on a server that has several.
 
-use quipu_store::{CommandSpec, Database, Output};
+use quipu_store::{CommandSpec, Database, Output, Routing, count_keys, matching_keys, scan_keys};
 
-use quipu_store::Shards as Routing;
-
-use super::commands;
-use crate::client::session::Session;
+use super::commands::{self, Response, Result};
+use super::session::Session;
 use crate::server::Server;
 use crate::shard::Shard;
 use crate::slots::slot;
@@ -18,137 +16,130 @@ pub(super) fn choose_shard(server: &mut Server, session: &mut Session, args: &[&
     let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0)) else { return };
     let range = match command.keys_of(args).first() {
         Some(key) => ranges.of_slot(slot(key)).number,
-        None if session.transaction.is_open() || command.shards == Routing::Previous => return,
+        None if session.transaction.is_open() || command.routing == Routing::Previous => return,
         None => server.shards.first().range(),
     };
     session.move_to(server, range);
 }
 
-/// Runs a command that concerns several shards. Returns false if it is none.
+/// Calls a function with the session in each shard, and returns the results. The reply then waits for all these shards.
+pub(super) fn in_each_shard<T>(
+    server: &mut Server,
+    session: &mut Session,
+    mut act: impl FnMut(&mut Server, &mut Session) -> T,
+) -> Vec<T> {
+    let here = session.range();
+    let mut results = Vec::new();
+    for range in server.shards.ranges() {
+        session.move_to(server, range);
+        results.push(act(server, session));
+    }
+    session.move_to(server, here);
+    results
+}
+
+/// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in the session's shard.
 pub(super) fn run(
     server: &mut Server,
     session: &mut Session,
     command: &'static CommandSpec,
     args: &[&[u8]],
 ) -> bool {
-    let here = session.range();
-    match command.shards {
-        Routing::ByKey | Routing::Previous => return false,
+    match command.routing {
         Routing::Only => session.out.error(
             "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
         ),
-        Routing::ByCursor => scan(server, session, command, args),
         Routing::Random => random_key(server, session, command, args),
-        _ if command.needs_home(&session.shard(server).site.store, Database::STORED, &args[1..])
-            && !server.shards.iter().all(Shard::decides_about_all) =>
+        Routing::All
+            if command.needs_home(&session.shard(server).site.store, Database::STORED, &args[1..])
+                && !server.shards.iter().all(Shard::decides_about_all) =>
         {
-            session.out.error("ERR another site is the home of a range of keys: call the command there")
+            session.out.error("ERR another site is the home of a range of keys: call the command there");
         }
-        routing => {
-            let mut replies = Vec::new();
-            for range in server.shards.ranges() {
-                session.move_to(server, range);
+        Routing::All => {
+            let start = session.out.bytes.len();
+            in_each_shard(server, session, |server, session| {
                 let begin = session.out.bytes.len();
                 session.run(server, command, args);
-                replies.push(session.out.bytes.split_off(begin));
-            }
-            session.out.bytes.extend(joined(routing, replies));
+                // The first error stays, or else the first reply.
+                let out = &mut session.out;
+                if out.error_at(start).is_none() && out.error_at(begin).is_some() {
+                    out.bytes.drain(start..begin);
+                } else if begin > start {
+                    out.bytes.truncate(begin);
+                }
+            });
         }
+        _ => return false,
     }
-    session.move_to(server, here);
     true
 }
 
+/// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
+pub(super) fn read_keys(
+    server: &mut Server,
+    session: &mut Session,
+    command: &CommandSpec,
+    args: &[&[u8]],
+) -> Option<Result> {
+    let result = match command.routing {
+        Routing::ByCursor => return Some(scan(server, session, &args[1..])),
+        Routing::CountKeys => {
+            let counts = in_each_shard(server, session, |server, session| {
+                let store = session.store(server);
+                Ok(count_keys(store, store.database(session.database)?))
+            });
+            counts.into_iter().sum::<Result<usize>>().map(Response::from)
+        }
+        Routing::ListKeys => {
+            let mut keys = Vec::new();
+            let results = in_each_shard(server, session, |server, session| {
+                let store = session.store(server);
+                keys.extend(
+                    matching_keys(store, store.database(session.database)?, args[1])
+                        .into_iter()
+                        .map(Response::from),
+                );
+                Ok(())
+            });
+            results.into_iter().collect::<Result<()>>().map(|()| Response::Array(keys))
+        }
+        _ => return None,
+    };
+    Some(result)
+}
+
 /// Continues with the next shard when one has no more keys.
-fn scan(server: &mut Server, session: &mut Session, command: &'static CommandSpec, args: &[&[u8]]) {
-    let cursor = std::str::from_utf8(args[1]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
-    let Some(cursor) = cursor else { return session.out.error("ERR invalid cursor") };
-    let (wanted, place) = (cursor >> CURSOR, cursor & ((1 << CURSOR) - 1));
-    let held = server.shards.ranges();
-    let mut rest = held.into_iter().skip_while(|range| u64::from(*range) < wanted);
-    let Some(range) = rest.next() else {
-        session.out.array(2);
-        session.out.bulk(b"0");
-        return session.out.array(0);
-    };
+fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let page =
+        |next: u64, keys: Vec<&[u8]>| Response::Array(vec![next.to_string().into(), Response::array(keys)]);
+    let cursor: u64 = String::from_utf8_lossy(args[0]).parse().map_err(|_| "ERR invalid cursor")?;
+    let mut rest =
+        server.shards.ranges().into_iter().skip_while(|range| u64::from(*range) < cursor >> CURSOR);
+    let Some(range) = rest.next() else { return Ok(page(0, Vec::new())) };
+    let first = u64::from(range) << CURSOR;
+    let within = cursor.saturating_sub(first).to_string();
+    let here = session.range();
     session.move_to(server, range);
-    let place = if u64::from(range) == wanted { place } else { 0 };
-    let place = place.to_string();
-    let begin = session.out.bytes.len();
-    session.run(server, command, &[&[args[0], place.as_bytes()], &args[2..]].concat());
-    let reply = session.out.bytes.split_off(begin);
-    // The reply begins with the cursor: `*2`, its length, and its digits.
-    let mut lines = reply.splitn(4, |byte| *byte == b'\n');
-    let next = lines.nth(2).and_then(|line| std::str::from_utf8(line).ok()?.trim().parse::<u64>().ok());
-    let (Some(next), Some(keys)) = (next, lines.next()) else {
-        return session.out.bytes.extend(reply);
-    };
-    let next = match (next, rest.next()) {
-        (0, None) => 0,
-        (0, Some(following)) => u64::from(following) << CURSOR,
-        (next, _) => u64::from(range) << CURSOR | next,
-    };
-    session.out.array(2);
-    session.out.bulk(next.to_string().as_bytes());
-    session.out.bytes.extend(keys);
+    let store = session.store(server);
+    let result = store.database(session.database).map_err(String::from).and_then(|database| {
+        Ok(match scan_keys(store, database, &[&[within.as_bytes()], &args[1..]].concat())? {
+            (0, keys) => page(rest.next().map_or(0, |following| u64::from(following) << CURSOR), keys),
+            (next, keys) => page(first | next as u64, keys),
+        })
+    });
+    session.move_to(server, here);
+    Ok(result?)
 }
 
 /// Chooses a shard by its number of keys, so that each key is as likely as the others.
 fn random_key(server: &mut Server, session: &mut Session, command: &'static CommandSpec, args: &[&[u8]]) {
-    let sizes: Vec<(u16, usize)> = server
-        .shards
-        .iter()
-        .map(|shard| (shard.range(), shard.site.store.keys_in(session.database).0))
-        .collect();
-    let mut place = fastrand::usize(..sizes.iter().map(|(_, keys)| keys).sum::<usize>().max(1));
-    let chosen = sizes.iter().find(|(_, keys)| {
-        let is_here = place < *keys;
-        place = place.saturating_sub(*keys);
-        is_here
-    });
-    if let Some((range, _)) = chosen {
-        session.move_to(server, *range);
-    }
+    let here = session.range();
+    let size = |shard: &Shard| shard.site.store.keys_in(session.database).0;
+    let mut place = fastrand::usize(..server.shards.iter().map(size).sum::<usize>().max(1));
+    let chosen =
+        server.shards.iter().find(|shard| place.checked_sub(size(shard)).map(|rest| place = rest).is_none());
+    session.move_to(server, chosen.map_or(here, Shard::range));
     session.run(server, command, args);
-}
-
-/// Makes one reply of several.
-fn joined(routing: Routing, mut replies: Vec<Vec<u8>>) -> Vec<u8> {
-    let error = replies.iter().position(|reply| reply.starts_with(b"-"));
-    let head = |reply: &[u8]| -> (i64, usize) {
-        let end = reply.iter().position(|byte| *byte == b'\n').unwrap_or(reply.len());
-        let number =
-            reply.get(1..end).and_then(|digits| std::str::from_utf8(digits).ok()?.trim().parse().ok());
-        (number.unwrap_or(0), (end + 1).min(reply.len()))
-    };
-    let total: i64 = replies.iter().map(|reply| head(reply).0).sum();
-    match (error, routing) {
-        (Some(at), _) => replies.swap_remove(at),
-
-        (None, Routing::Sum) => format!(":{total}\r\n").into_bytes(),
-        (None, Routing::Concat) => {
-            let lists = replies.iter().flat_map(|reply| &reply[head(reply).1..]);
-            format!("*{total}\r\n").into_bytes().into_iter().chain(lists.copied()).collect()
-        }
-        (None, _) => replies.into_iter().next().unwrap_or_default(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replies_of_several_shards_become_one() {
-        let joined = |join, replies: &[&str]| {
-            let replies = replies.iter().map(|reply| reply.as_bytes().to_vec()).collect();
-            String::from_utf8(joined(join, replies)).unwrap()
-        };
-        assert_eq!(joined(Routing::Sum, &[":2\r\n", ":40\r\n"]), ":42\r\n");
-        assert_eq!(
-            joined(Routing::Concat, &["*1\r\n$1\r\na\r\n", "*0\r\n", "*1\r\n$1\r\nb\r\n"]),
-            "*2\r\n$1\r\na\r\n$1\r\nb\r\n"
-        );
-        assert_eq!(joined(Routing::All, &["+OK\r\n", "-ERR no\r\n"]), "-ERR no\r\n");
-    }
+    session.move_to(server, here);
 }

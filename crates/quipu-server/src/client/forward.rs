@@ -4,9 +4,10 @@ use quipu_site::{Place, SEVERAL, Task};
 use quipu_store::{CommandSpec, Output, ScriptSource, Store, flag};
 use serde_bytes::ByteBuf;
 
-use super::commands::Queued;
-use crate::client::session::{After, Session};
-use crate::client::wait_for::WaitFor;
+use super::pipeline::Stop;
+use super::session::Session;
+use super::transaction::Queued;
+use super::wait_for::WaitFor;
 use crate::clock::now;
 use crate::server::Server;
 use crate::shard::Shard;
@@ -132,7 +133,7 @@ impl Session {
         match shard.site.ask(task.clone(), now()) {
             Ok(number) => {
                 self.asked = Some((number, task));
-                self.after = After::Wait(WaitFor::Answer(number), 0);
+                self.stop = Some(Stop::Wait(WaitFor::Answer(number), 0));
                 // The link sends the request.
                 shard.notify_progress();
             }

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-use crate::client::connection;
+use super::connection;
 use crate::server::handle::ServerHandle;
 use crate::tasks::TICK;
 use crate::{Config, StartError};
@@ -73,7 +73,7 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: TcpListener, is_e
         spawn_local(async move {
             match client {
                 Ok(client) => connection::serve(server, socket, is_encrypted, client).await.ok(),
-                Err(problem) => connection::refuse(server, socket, is_encrypted, problem).await.ok(),
+                Err(error) => connection::refuse(server, socket, is_encrypted, error).await.ok(),
             }
         });
     }

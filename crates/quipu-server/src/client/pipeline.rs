@@ -4,8 +4,8 @@ use quipu_store::{Output, Script};
 use smallvec::SmallVec;
 
 use super::fan_out;
-use crate::client::session::{After, Session};
-use crate::client::wait_for::WaitFor;
+use super::session::Session;
+use super::wait_for::WaitFor;
 use crate::net::resp::{Args, Request, parse, parse_similar};
 use crate::server::Server;
 
@@ -13,17 +13,17 @@ use crate::server::Server;
 const AHEAD: usize = 32;
 
 /// Replies are sent when they have grown to this size, even if more commands wait.
-pub(crate) const OUTPUT: usize = 1 << 20;
+pub(super) const OUTPUT: usize = 1 << 20;
 
 /// Other clients get their turn after this many bytes of commands. More are not read ahead either.
 const SHARE: usize = 1 << 18;
 
 /// The reason for which the execution stops.
-pub(crate) enum Stop {
+pub(super) enum Stop {
     /// The next command is incomplete. It has at least this many bytes.
     Incomplete(usize),
     /// The replies must be sent, and other clients served, before more commands are executed.
-    Full,
+    Yield,
     /// The client waits for a condition, or until a time in milliseconds is over.
     Wait(WaitFor, u64),
     /// A script continues.
@@ -42,13 +42,13 @@ impl Stop {
 }
 
 /// Executes the commands at the beginning of the input. Returns the number of bytes that they take.
-pub(crate) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
+pub(super) fn execute<'a>(server: &mut Server, session: &mut Session, input: &'a [u8]) -> (usize, Stop) {
     let mut at = 0;
     let mut commands = SmallVec::new();
     session.check_shard(server);
     while at < input.len() {
         if at >= SHARE {
-            return (at, Stop::Full);
+            return (at, Stop::Yield);
         }
         let (shard, global) = session.shard_mut(server);
         shard.make_room(global);
@@ -115,8 +115,8 @@ fn read_ahead<'a>(
 fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
-        Request::Invalid(problem) => {
-            session.out.error(&problem);
+        Request::Invalid(error) => {
+            session.out.error(&error);
             (0, Err(Stop::Close))
         }
         // A malicious page could make a browser send commands after its HTTP headers.
@@ -132,27 +132,22 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result<(), Stop> {
-    if session.client.buffers.has_messages() {
-        session.deliver_waiting();
-    }
+    session.deliver_waiting();
     if server.shards.has_several() {
         fan_out::choose_shard(server, session, args);
     }
     let start = session.out.bytes.len();
-    match session.execute(server, args) {
-        after @ (After::Go | After::Yield) => {
-            if session.out.bytes.get(start) == Some(&b'-') {
-                server.command_stats.note_error(&session.out.bytes[start..]);
-            }
-            session.hush(start);
-            if matches!(after, After::Yield) {
-                return Err(Stop::Full);
-            }
-        }
-        After::Close => return Err(Stop::Close),
-        After::Wait(wait_for, millis) => return Err(Stop::Wait(wait_for, millis)),
-        After::Script(script) => return Err(Stop::Script(script)),
-        After::Retry => return Err(Stop::Retry),
+    session.execute(server, args);
+    if !matches!(session.stop, None | Some(Stop::Yield)) {
+        // The reply follows later, or it is the last one.
+        return session.stop.take().map_or(Ok(()), Err);
+    }
+    if let Some(error) = session.out.error_at(start) {
+        server.command_stats.note_error(error);
+    }
+    session.suppress_reply(start);
+    if session.stop.take().is_some() {
+        return Err(Stop::Yield);
     }
     if !session.out.has_reached(OUTPUT) {
         return Ok(());
@@ -160,7 +155,7 @@ fn execute_one(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
     if session.out.is_full() {
         session.out.discard_from(start);
     }
-    Err(Stop::Full)
+    Err(Stop::Yield)
 }
 
 fn is_http(args: &[Vec<u8>]) -> bool {

@@ -7,8 +7,9 @@ use std::time::Duration;
 use quipu_store::{Caller, CommandSpec, Gauges, Output, Script, Store};
 
 use super::commands;
+use super::pipeline::Stop;
+use super::session::Session;
 use crate::acl::Occasion;
-use crate::client::session::{After, Session};
 use crate::cluster::route::IN_SCRIPT;
 use crate::registry::client::Client;
 use crate::server::Server;
@@ -62,28 +63,28 @@ impl Caller for ScriptClient<'_> {
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        if let Some(problem) = self.denial(command, args) {
-            return out.error(&problem);
+        if let Some(error) = self.denial(command, args) {
+            return out.error(&error);
         }
         let Self { id, range, database, .. } = *self;
         let (shard, global) = self.shard();
         if global.config.range(range).is_some_and(|range| !range.holds(command.keys_of(args))) {
             return out.error(IN_SCRIPT);
         }
-        if let Some(problem) = shard.refusal(
+        if let Some(error) = shard.refusal(
             &global.config,
             command.writes,
             command.grows && !shard.site.store.scripts.allows_oom(),
         ) {
-            return out.error(&problem);
+            return out.error(&error);
         }
         shard.track_reads(global, id, database, command, args);
         let database = match shard.site.store.database(database) {
             Ok(database) => database,
-            Err(problem) => return out.error(problem),
+            Err(error) => return out.error(error),
         };
-        if let Some(problem) = shard.site.refuse_elsewhere(database, command, &args[1..]) {
-            return out.error(&problem);
+        if let Some(error) = shard.site.refuse_elsewhere(database, command, &args[1..]) {
+            return out.error(&error);
         }
         shard.run(global, database, command, args, out);
         shard.spill(&global.config);
@@ -91,8 +92,8 @@ impl Caller for ScriptClient<'_> {
     }
 
     fn admit(&mut self, args: &[&[u8]]) -> Result<(), String> {
-        if let Some(problem) = commands::find(args).and_then(|command| self.denial(command, args)) {
-            return Err(problem);
+        if let Some(error) = commands::find(args).and_then(|command| self.denial(command, args)) {
+            return Err(error);
         }
         self.show(args);
         Ok(())
@@ -120,7 +121,7 @@ impl Caller for ScriptClient<'_> {
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
         let Some(command) = commands::find(args) else { return false };
         match (self.denial(command, args), args) {
-            (Some(problem), _) => out.error(&problem),
+            (Some(error), _) => out.error(&error),
             (None, [_, channel, payload]) if command.publishes() => {
                 let (shard, global) = self.shard();
                 out.integer(shard.publish(global, channel, payload));
@@ -161,7 +162,7 @@ impl Session {
 
         let mut script = match Script::begin(&mut shard.site.store, command, &args[1..]) {
             Ok(script) => script,
-            Err(problem) => return self.out.error(&problem),
+            Err(error) => return self.out.error(&error),
         };
         if self.transaction.is_running() {
             script.run_at_once(&mut self.caller(server), &mut self.out);
@@ -172,10 +173,10 @@ impl Session {
                 shard.commit(global);
             }
             global.script.begin(self.client.id, &script, args);
-            self.after = After::Script(Box::new(script));
+            self.stop = Some(Stop::Script(Box::new(script)));
             return;
         } else if ends_turn(script.time()) {
-            self.after = After::Yield;
+            self.stop = Some(Stop::Yield);
         }
         if script.has_written() {
             self.finish_write(server);

@@ -4,12 +4,14 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_site::{Task, Wal};
-use quipu_store::{CommandSpec, Database, Output, Script, Store, flag};
+use quipu_store::{CommandSpec, Output, Store, flag};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::commands;
+use super::pipeline::Stop;
+use super::transaction::Transaction;
+use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
-use crate::client::commands::{self, Transaction};
-use crate::client::wait_for::WaitFor;
 use crate::net::resp::Writer;
 use crate::pubsub::channels::Subscriptions;
 use crate::registry::buffers::Buffer;
@@ -19,34 +21,15 @@ use crate::server::Server;
 use crate::shard::Shard;
 use crate::shard::global::Global;
 
-/// The next step of a connection after a command.
-#[derive(Default)]
-pub(crate) enum After {
-    /// Continues.
-    #[default]
-    Go,
-    /// Continues after other clients have had their turn.
-    Yield,
-    /// Sends its replies and ends.
-    Close,
-    /// Replies once a condition holds, or the time in milliseconds is over. 0 means no limit.
-    Wait(WaitFor, u64),
-    /// Continues a script.
-    Script(Box<Script>),
-    /// Executes the command again later, because a script or the client is paused.
-    Retry,
-}
-
-/// The replies that `CLIENT REPLY` has switched off.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Silence {
-    #[default]
-    None,
+/// The state of `CLIENT REPLY`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplyMode {
+    On,
     /// `SKIP` was just called.
-    AfterThis,
+    SkipNext,
     /// The reply to this command is left out.
-    This,
-    All,
+    Skip,
+    Off,
 }
 
 /// The changes of one shard on which a client's replies depend.
@@ -65,21 +48,22 @@ pub(crate) struct Session {
     pub(crate) out: Writer,
     pub(crate) is_authorized: bool,
     /// The selected database.
-    pub(crate) database: usize,
-    pub(crate) transaction: Transaction,
-    pub(crate) subscriptions: Subscriptions,
+    pub(super) database: usize,
+    pub(super) transaction: Transaction,
+    pub(super) subscriptions: Subscriptions,
     /// The messages to the client that are not replies.
     pub(crate) messages: UnboundedReceiver<Push>,
-    pub(crate) after: After,
-    pub(crate) silence: Silence,
+    /// The reason for which the pipeline does not go on after the running command.
+    pub(super) stop: Option<Stop>,
+    pub(super) reply_mode: ReplyMode,
     /// True if the command wrote messages, which `CLIENT REPLY` does not switch off.
-    pub(crate) has_messages: bool,
-    /// Another site has all changes made here by this client if it has the log up to this position.
-    pub(crate) wrote: u64,
+    pub(super) has_messages: bool,
+    /// Another site has all changes made here by this client if it has the WAL up to this position.
+    pub(super) wrote: u64,
     /// True if a command may have changed something since the last replies were handed over.
-    pub(crate) has_written: bool,
+    pub(super) has_written: bool,
     /// The request to a home that the client waits for.
-    pub(crate) asked: Option<(u64, Task)>,
+    pub(super) asked: Option<(u64, Task)>,
     /// The range and the end of its WAL when the latest result arrived, until the reply is handed over.
     pub(super) decided: Option<(u16, u64)>,
     /// True if the next command waits for room in a queue of published messages.
@@ -89,7 +73,7 @@ pub(crate) struct Session {
     /// False for a client over HTTP, which gets only replies.
     pub(crate) gets_messages: bool,
     /// True after `PSYNC`, which only replicas call.
-    pub(crate) is_replica: bool,
+    pub(super) is_replica: bool,
     /// The range of the client's latest command.
     range: u16,
     /// Other shards on which the replies depend that are not handed over yet.
@@ -109,8 +93,8 @@ impl Session {
             transaction: Transaction::default(),
             subscriptions: Subscriptions::default(),
             messages: client.open_queue(),
-            after: After::Go,
-            silence: Silence::None,
+            stop: None,
+            reply_mode: ReplyMode::On,
             has_messages: false,
             wrote: 0,
             has_written: false,
@@ -128,32 +112,32 @@ impl Session {
     }
 
     /// Returns the range of the client's latest command.
-    pub(crate) const fn range(&self) -> u16 {
+    pub(super) const fn range(&self) -> u16 {
         self.range
     }
 
     /// Returns the shard of the running command. [`Session::check_shard`] has made sure that the server holds it.
     #[inline]
-    pub(crate) fn shard<'a>(&self, server: &'a Server) -> &'a Shard {
+    pub(super) fn shard<'a>(&self, server: &'a Server) -> &'a Shard {
         server.shards.get_or_first(self.range)
     }
 
     /// Returns the shard of the running command for changes, with the global state.
     #[inline]
-    pub(crate) fn shard_mut<'a>(&self, server: &'a mut Server) -> (&'a mut Shard, &'a mut Global) {
+    pub(super) fn shard_mut<'a>(&self, server: &'a mut Server) -> (&'a mut Shard, &'a mut Global) {
         (server.shards.get_or_first_mut(self.range), &mut server.global)
     }
 
     /// Returns the store of the running command.
     #[inline]
-    pub(crate) fn store<'a>(&self, server: &'a mut Server) -> &'a mut Store {
+    pub(super) fn store<'a>(&self, server: &'a mut Server) -> &'a mut Store {
         &mut self.shard_mut(server).0.site.store
     }
 
-    /// Returns the selected database in a store. Replies with an error if the store's format lacks it.
+    /// Returns true if the client uses RESP2 and has subscriptions. It can then only receive messages.
     #[inline]
-    pub(super) fn selected(&mut self, store: &Store) -> Option<Database> {
-        store.database(self.database).inspect_err(|problem| self.out.error(problem)).ok()
+    pub(super) fn is_only_subscriber(&self) -> bool {
+        !self.out.is_resp3 && !self.subscriptions.is_empty()
     }
 
     /// Continues in the first shard if the client's has moved to another server while it waited.
@@ -171,19 +155,15 @@ impl Session {
         if range != self.range
             && let Some(shard) = server.shards.get_mut(range)
         {
-            self.leave_shard();
+            let has_written = std::mem::take(&mut self.has_written);
+            self.touched.push(Touched {
+                range: self.range,
+                wrote: std::mem::take(&mut self.wrote),
+                has_written,
+            });
             self.range = range;
             shard.set_time(&server.global);
         }
-    }
-
-    /// Notes what the replies so far depend on.
-    pub(super) fn leave_shard(&mut self) {
-        self.touched.push(Touched {
-            range: self.range,
-            wrote: std::mem::take(&mut self.wrote),
-            has_written: std::mem::take(&mut self.has_written),
-        });
     }
 
     /// Returns the command that `args` call. Most clients repeat the same command many times.
@@ -208,7 +188,7 @@ impl Session {
     /// Notes that the client waits for the shard's next frame, which will have its changes.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(crate) fn note_write(&mut self, server: &mut Server) {
+    pub(super) fn note_write(&mut self, server: &mut Server) {
         let (shard, global) = self.shard_mut(server);
         if let Some(following) = global.migration.following() {
             following.progress.note_write(&self.client.address);
@@ -230,33 +210,33 @@ impl Session {
     }
 
     /// Completes the reply to a command that has waited. It is the only one in the buffer.
-    pub(crate) fn end_late_reply(&mut self) {
-        self.hush(0);
+    pub(super) fn end_late_reply(&mut self) {
+        self.suppress_reply(0);
         if self.out.is_full() {
             self.out.discard_from(0);
         }
     }
 
     /// Removes the reply that begins at `start`, if `CLIENT REPLY` has switched it off.
-    pub(crate) fn hush(&mut self, start: usize) {
+    pub(super) fn suppress_reply(&mut self, start: usize) {
         let has_messages = std::mem::take(&mut self.has_messages);
-        if matches!(self.silence, Silence::This | Silence::All) && !has_messages {
+        if matches!(self.reply_mode, ReplyMode::Skip | ReplyMode::Off) && !has_messages {
             self.out.bytes.truncate(start);
         }
-        self.silence = match self.silence {
-            Silence::AfterThis => Silence::This,
-            Silence::This => Silence::None,
+        self.reply_mode = match self.reply_mode {
+            ReplyMode::SkipNext => ReplyMode::Skip,
+            ReplyMode::Skip => ReplyMode::On,
             other => other,
         };
     }
 
     /// Replies once a condition holds, or after some milliseconds. In a transaction, replies at once.
-    pub(crate) fn wait(&mut self, server: &Server, wait_for: WaitFor, millis: u64) {
+    pub(super) fn wait(&mut self, server: &Server, wait_for: WaitFor, millis: u64) {
         let shard = self.shard(server);
         if self.transaction.is_running() || wait_for.is_reached(shard, &server.global) {
             wait_for.answer(shard, &mut self.out);
         } else {
-            self.after = After::Wait(wait_for, millis);
+            self.stop = Some(Stop::Wait(wait_for, millis));
         }
     }
 
@@ -280,7 +260,7 @@ impl Session {
         self.client.profile.is_no_touch.set(false);
         self.client.buffers.set_protected(false);
         self.database = 0;
-        self.silence = Silence::None;
+        self.reply_mode = ReplyMode::On;
         self.out.is_resp3 = false;
         self.client.profile.user.replace(DEFAULT.to_owned());
         self.is_authorized = server.acl.users().is_open();
@@ -301,7 +281,7 @@ impl Session {
     }
 
     /// Updates the state that `CLIENT LIST` shows.
-    pub(crate) fn show_state(&self) {
+    pub(super) fn show_state(&self) {
         let (names, patterns) = self.subscriptions.counts();
         let state = ClientState {
             names,
@@ -318,7 +298,7 @@ impl Session {
     /// Writes the messages that wait for the client. This happens before each command: a client that has just unsubscribed
     /// or called `RESET` would take a later message for a reply.
     #[inline]
-    pub(crate) fn deliver_waiting(&mut self) {
+    pub(super) fn deliver_waiting(&mut self) {
         while self.client.buffers.has_messages()
             && let Ok(message) = self.messages.try_recv()
         {
@@ -327,7 +307,7 @@ impl Session {
     }
 
     /// Writes a message that is not a reply.
-    pub(crate) fn deliver(&mut self, message: &Push) {
+    pub(super) fn deliver(&mut self, message: &Push) {
         self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
@@ -350,7 +330,7 @@ impl Session {
         }
     }
 
-    /// Writes that copies are out of date. RESP2 knows such messages only as published ones.
+    /// Writes an invalidation. RESP2 knows such messages only as published ones.
     fn deliver_stale(&mut self, keys: Option<&[Vec<u8>]>, is_redirected: bool) {
         if self.out.is_resp3 {
             self.out.push(2);

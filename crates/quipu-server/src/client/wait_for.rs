@@ -77,10 +77,10 @@ impl WaitFor {
                     out.bytes.extend(format!("${size}\r\n").into_bytes());
                     return Some(file);
                 }
-                Err(problem) => out.error(&format!("ERR cannot save: {problem}")),
+                Err(error) => out.error(&format!("ERR cannot save: {error}")),
             },
-            Self::Saved(_) if let Some(problem) = shard.saves.problem() => {
-                out.error(&format!("ERR cannot save: {problem}"))
+            Self::Saved(_) if let Some(error) = shard.saves.problem() => {
+                out.error(&format!("ERR cannot save: {error}"))
             }
             Self::Saved(_) => out.status("OK"),
             Self::Independent(progress) => out.status(&progress.final_status()),

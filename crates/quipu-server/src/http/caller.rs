@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::events::Watch;
 use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
 use super::reply::{self, Reply};
-use crate::client::connection::turn;
+use crate::client::connection::Connection;
 use crate::client::session::Session;
 use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, WriteEnd};
@@ -133,9 +133,11 @@ impl Caller {
     }
 
     /// Executes commands, and returns their replies once they need not wait for the WAL any more.
-    pub(super) async fn run(&mut self, mut input: Vec<u8>) -> Vec<u8> {
+    pub(super) async fn run(&mut self, input: Vec<u8>) -> Vec<u8> {
         // Errors are those of sockets.
-        let _ = turn(&self.server, &mut self.session, &mut ReadEnd::Quiet, &self.outgoing, &mut input).await;
+        let _ = Connection::new(&self.server, &mut self.session, &mut ReadEnd::Quiet, &self.outgoing, input)
+            .run_commands()
+            .await;
         let _ = self.outgoing.finish().await;
         let mut replies = self.outgoing.take_sent();
         if self.session.out.is_full() {

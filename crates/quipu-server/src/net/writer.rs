@@ -32,6 +32,12 @@ impl Writer {
         self.bytes.len() >= size.min(self.limit / 2)
     }
 
+    /// Returns the bytes from `start` on, if an error begins there.
+    #[inline]
+    pub(crate) fn error_at(&self, start: usize) -> Option<&[u8]> {
+        self.bytes.get(start..).filter(|reply| reply.first() == Some(&b'-'))
+    }
+
     /// Frees everything from `start` on, which is incomplete after the limit was exceeded.
     pub(crate) fn discard_from(&mut self, start: usize) {
         self.bytes.truncate(start);

@@ -43,7 +43,7 @@ impl Task {
 
     /// Returns the number of units that the only command takes from a stock.
     pub(crate) fn units(&self) -> Option<i64> {
-        self.can_wait()?.pieces(&self.arguments())
+        self.can_wait()?.units(&self.arguments())
     }
 
     /// Returns true if the task is one command that may take something.

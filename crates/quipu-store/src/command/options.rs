@@ -57,6 +57,11 @@ pub(super) fn push_at_end(args: Arguments<'_>) -> &'static str {
     if end.is_some_and(|end| is(end, "left")) { "LPUSH" } else { "RPUSH" }
 }
 
+/// Returns the command that pops at the end from which `LMOVE` takes.
+pub(super) fn pop_at_source(args: Arguments<'_>) -> &'static str {
+    if is(args[2], "left") { "LPOP" } else { "RPOP" }
+}
+
 pub(super) fn sort_destination(args: Arguments<'_>) -> Range<usize> {
     sort::target(args).map_or(0..0, |at| at..at + 1)
 }

@@ -42,7 +42,7 @@ pub struct CommandSpec {
     /// The kind of the first argument, if the command runs a script.
     pub script: Option<ScriptSource>,
     /// The shards in which the command runs, on a server with several.
-    pub shards: Shards,
+    pub routing: Routing,
     /// The syntax of the arguments: `[optional]`, `(group)`, `repeated...`, `ONE|WORD` and `one form | another form`.
     pub usage: &'static str,
     /// The purpose, in a few words.
@@ -54,6 +54,7 @@ pub struct CommandSpec {
     only_reads: Option<Test>,
     hands_out: Option<Test>,
     undo: Option<fn(Arguments<'_>) -> &'static str>,
+    source_removal: Option<fn(Arguments<'_>) -> &'static str>,
     event: Option<Event>,
     other_event: Option<fn(Arguments<'_>, usize) -> Option<Event>>,
     secrets: Option<(usize, &'static str)>,
@@ -109,9 +110,9 @@ pub enum Blocking {
     Stock,
 }
 
-/// The shards in which a command runs, and how their replies become one.
+/// The shards in which a command runs, on a server that has several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shards {
+pub enum Routing {
     /// The shard of the keys, or the first one.
     ByKey,
     /// The shard of the client's previous command.
@@ -124,10 +125,10 @@ pub enum Shards {
     Random,
     /// All shards. The reply is an error of any, or that of the first.
     All,
-    /// All shards. Their numbers are added.
-    Sum,
-    /// All shards. Their lists are concatenated.
-    Concat,
+    /// All shards, whose keys are counted together.
+    CountKeys,
+    /// All shards, whose keys are listed together.
+    ListKeys,
 }
 
 /// The builders, for the tables of commands.
@@ -147,7 +148,7 @@ impl CommandSpec {
             channels: None,
             blocking: None,
             script: None,
-            shards: Shards::ByKey,
+            routing: Routing::ByKey,
             usage: "",
             summary: "",
             key_specs: [None; 3],
@@ -157,6 +158,7 @@ impl CommandSpec {
             only_reads: None,
             hands_out: None,
             undo: None,
+            source_removal: None,
             event: None,
             other_event: None,
             secrets: None,
@@ -251,6 +253,11 @@ impl CommandSpec {
         Self { undo: Some(undo), ..self.home().hands_out_if(|_| true) }
     }
 
+    /// Marks a command that moves something out of its first key. `removal` names the command that only removes it.
+    pub const fn moves(self, removal: fn(Arguments<'_>) -> &'static str) -> Self {
+        Self { source_removal: Some(removal), ..self }
+    }
+
     /// Marks a command that can wait.
     pub const fn blocks(self, blocking: Blocking) -> Self {
         Self { blocking: Some(blocking), flags: self.flags | flag::BLOCKING, ..self }
@@ -262,8 +269,8 @@ impl CommandSpec {
     }
 
     /// Sets the shards in which the command runs.
-    pub const fn shards(self, shards: Shards) -> Self {
-        Self { shards, ..self }
+    pub const fn routing(self, routing: Routing) -> Self {
+        Self { routing, ..self }
     }
 
     /// Sets the keyspace event of a change. Commands that only remove keys or change expiries need none.
@@ -461,6 +468,11 @@ impl CommandSpec {
     /// Returns the name of the command that puts back what this call takes.
     pub fn undo(&self, args: &[&[u8]]) -> Option<&'static str> {
         self.undo.map(|undo| undo(args))
+    }
+
+    /// Returns the name of the command that has this call's effect on its source, for a destination in another shard.
+    pub fn source_removal(&self, args: &[&[u8]]) -> Option<&'static str> {
+        self.source_removal.filter(|_| self.takes(args.len() + 1)).map(|removal| removal(args))
     }
 
     /// Returns true if this call decides whether the rest of its transaction runs.

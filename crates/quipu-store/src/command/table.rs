@@ -15,7 +15,7 @@ use super::key_spec::{
 use super::lookup::{CommandTable, Section, count_commands, write_help};
 use super::options::{self, is_claim};
 use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
-use super::spec::Shards::{All, ByCursor, Concat, Random, Sum};
+use super::spec::Routing::{All, ByCursor, CountKeys, ListKeys, Random};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
 use crate::protocol::{Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT};
@@ -199,9 +199,9 @@ const LISTS: &[(Spec, Handler)] = &[
     (Spec::new("linsert", 5, GROW).key(1, INSERTS).event('l', "linsert").doc("key BEFORE|AFTER pivot element", "Adds next to an element"), OnKeys(list::linsert)),
     (Spec::new("lrem", 4, WRITE | REMOVES).key(1, DELETES).event('l', "lrem").doc("key count element", "Removes equal elements"), OnKeys(list::lrem)),
     (Spec::new("ltrim", 4, WRITE | REMOVES).key(1, DELETES).event('l', "ltrim").doc("key start stop", "Keeps only a range"), OnKeys(list::ltrim)),
-    (Spec::new("lmove", 5, GROW).key(1, TAKES).key(2, INSERTS).home().hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
+    (Spec::new("lmove", 5, GROW).key(1, TAKES).key(2, INSERTS).home().moves(options::pop_at_source).hands_out_if(|_| true).event('l', "lpush").or_event(options::lmove_event)
         .doc("source destination LEFT|RIGHT LEFT|RIGHT", "Transfers an element"), OnKeys(list::lmove)),
-    (Spec::new("rpoplpush", 3, GROW).key(1, TAKES).key(2, INSERTS).home().hands_out_if(|_| true).event('l', "lpush").or_event(options::rpoplpush_event)
+    (Spec::new("rpoplpush", 3, GROW).key(1, TAKES).key(2, INSERTS).home().moves(|_| "RPOP").hands_out_if(|_| true).event('l', "lpush").or_event(options::rpoplpush_event)
         .doc("source destination", "LMOVE from tail to head"), OnKeys(list::rpoplpush)),
     (Spec::new("blpop", -3, WRITE | NO_SCRIPT).keys(1, -2, 1, TAKES).pops(|_| "LPUSH").blocks(List).event('l', "lpop")
         .doc("key... timeout", "Blocking LPOP"), OnKeys(|store, args, out| list::blocking_pop(store, args, true, out))),
@@ -387,11 +387,11 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS_AT, out))),
     (Spec::new("pexpiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS_AT, out))),
     (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_claim).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
-    (Spec::new("scan", -2, READ).shards(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
-    (Spec::new("keys", 2, READ).shards(Concat).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
-    (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().event('g', "rename_to").or_event(options::rename_event)
+    (Spec::new("scan", -2, READ).routing(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
+    (Spec::new("keys", 2, READ).routing(ListKeys).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
+    (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().moves(|_| "DEL").event('g', "rename_to").or_event(options::rename_event)
         .doc("source destination", "Gives a key a new name"), OnKeys(keys::rename)),
-    (Spec::new("renamenx", 3, WRITE | FAST).key(1, TAKES).key(2, CREATES).home().event('g', "rename_to").or_event(options::rename_event)
+    (Spec::new("renamenx", 3, WRITE | FAST).key(1, TAKES).key(2, CREATES).home().moves(|_| "DEL").event('g', "rename_to").or_event(options::rename_event)
         .doc("source destination", "RENAME if the name is free"), OnKeys(keys::renamenx)),
     (Spec::new("copy", -3, GROW).key(1, READS).key(2, REPLACES).event('g', "copy_to").doc("source destination [DB database] [REPLACE]", "Duplicates a key"), OnKeys(keys::copy)),
     (Spec::new("move", 3, WRITE | QUICK).key(1, MODIFIES).event('g', "move_from").doc("key database", "Transfers a key to a database"), OnKeys(databases::move_key)),
@@ -401,11 +401,11 @@ const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("sort_ro", -2, READ).key(1, READS).search(Unknown, READS).only_in(&["read", "set", "sortedset", "list", "dangerous"])
         .doc("key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC|DESC] [ALPHA]", "SORT without STORE"), InDatabase(sort::sort_ro)),
     (Spec::new("touch", -2, READ | FAST | TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Marks keys as used"), OnKeys(keys::exists)),
-    (Spec::new("randomkey", 1, READ).shards(Random).doc("", "Samples a key"), InDatabase(keys::randomkey)),
-    (Spec::new("dbsize", 1, READ | QUICK).shards(Sum).doc("", "Counts the keys"), InDatabase(databases::dbsize)),
-    (Spec::new("flushall", -1, WRITE).shards(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties all databases"), OnKeys(databases::flushall)),
-    (Spec::new("flushdb", -1, WRITE).shards(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties this database"), InDatabase(databases::flushdb)),
-    (Spec::new("swapdb", 3, WRITE | QUICK).shards(All).also_in(&["dangerous"]).doc("database other", "Exchanges two databases"), OnKeys(databases::swapdb)),
+    (Spec::new("randomkey", 1, READ).routing(Random).doc("", "Samples a key"), InDatabase(keys::randomkey)),
+    (Spec::new("dbsize", 1, READ | QUICK).routing(CountKeys).doc("", "Counts the keys"), InDatabase(databases::dbsize)),
+    (Spec::new("flushall", -1, WRITE).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties all databases"), OnKeys(databases::flushall)),
+    (Spec::new("flushdb", -1, WRITE).routing(All).also_in(&["dangerous"]).doc("[ASYNC|SYNC]", "Empties this database"), InDatabase(databases::flushdb)),
+    (Spec::new("swapdb", 3, WRITE | QUICK).routing(All).also_in(&["dangerous"]).doc("database other", "Exchanges two databases"), OnKeys(databases::swapdb)),
     (Spec::container("object").doc("<subcommand> <key>", "Metadata of keys"), Nothing),
     (Spec::new("object|encoding", 3, READ | NO_TOUCH).key(2, INSPECTS).doc("key", "Names the encoding that Redis would use"), OnKeys(keys::object_encoding)),
     (Spec::new("object|freq", 3, READ | NO_TOUCH).key(2, INSPECTS).doc("key", "Reads the LFU counter"), OnKeys(keys::object_freq)),
@@ -429,7 +429,7 @@ const QUIPU: &[(Spec, Handler)] = &[
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
     (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::only_asks).event('h', "hincrby").also_in(&["hash"])
         .doc("ADD key n | TAKE key n [ID id] | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
-    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).shards(All).only_in(&["admin", "dangerous"])
+    (Spec::new("quipu.home", -1, WRITE | MOVES_HOME).key(1, NOT_KEY).home_if(homes::moves).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE]]", "Lists or moves homes"), OnKeys(homes::home)),
     (Spec::new("quipu.fence", 2, READ | QUICK).key(1, MODIFIES).home().only_in(&["keyspace", "write", "fast"]).doc("key", "Reads a lock's fencing token"), OnKeys(homes::fence)),
     (Spec::new("quipu.explain", 2, READ | NO_TOUCH).key(1, READS).also_in(&["keyspace"]).doc("key", "Shows a key's concurrent values"), OnKeys(keys::explain)),

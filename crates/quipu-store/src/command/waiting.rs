@@ -33,7 +33,7 @@ impl CommandSpec {
             None => false,
             Some(Blocking::List | Blocking::SortedSet) => true,
             Some(Blocking::Stream | Blocking::ConsumerGroup) => self.has_block_option(args),
-            Some(Blocking::Stock) => self.pieces(args).is_some(),
+            Some(Blocking::Stock) => self.units(args).is_some(),
         }
     }
 
@@ -58,7 +58,7 @@ impl CommandSpec {
     }
 
     /// Returns the number of units that a call takes from a stock, if it takes some.
-    pub fn pieces(&self, args: &[&[u8]]) -> Option<i64> {
+    pub fn units(&self, args: &[&[u8]]) -> Option<i64> {
         match (self.blocking, args) {
             (Some(Blocking::Stock), [action, _, count, ..]) if is(action, "take") => stock::units(count).ok(),
             _ => None,

@@ -26,8 +26,13 @@ pub(crate) fn dbsize(
     _: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
+    reply(out, count_keys(store, database))
+}
+
+/// Returns the exact number of keys in a database.
+pub fn count_keys(store: &mut Store, database: Database) -> usize {
     store.keys.count_hidden(usize::MAX);
-    reply(out, store.len_of(database))
+    store.len_of(database)
 }
 
 pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {

@@ -64,9 +64,14 @@ pub(crate) fn keys(
     args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let matching = |name| database.key_of(name).filter(|key| fits(args[0], key) && store.get(name).is_some());
+    reply(out, matching_keys(store, database, args[0]))
+}
+
+/// Returns the keys of a database that match a pattern.
+pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -> Vec<&'a [u8]> {
+    let matching = |name| database.key_of(name).filter(|key| fits(pattern, key) && store.get(name).is_some());
     let cells = store.keys.cells_at(database.place()).from(0);
-    reply(out, cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect::<Vec<_>>())
+    cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect()
 }
 
 pub(crate) fn scan(
@@ -75,7 +80,17 @@ pub(crate) fn scan(
     args: Arguments<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys)?;
+    let (next, keys) = scan_keys(store, database, args)?;
+    reply(out, (next.to_string(), keys))
+}
+
+/// Returns the next cursor and a page of keys, for the arguments of `SCAN`. Fails with the error reply.
+pub fn scan_keys<'a>(
+    store: &'a Store,
+    database: Database,
+    args: &[&[u8]],
+) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
+    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|failure| failure.to_string())?;
     let is_shown = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
@@ -87,8 +102,7 @@ pub(crate) fn scan(
         });
     }
     let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
-    let keys: Vec<_> = keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect();
-    reply(out, (next.to_string(), keys))
+    Ok((next, keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect()))
 }
 
 /// `OBJECT ENCODING key`.

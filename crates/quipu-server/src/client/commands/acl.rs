@@ -2,211 +2,146 @@
 
 use std::sync::Arc;
 
-use quipu_store::{Output, category};
+use quipu_store::category;
 
-use super::{catalog, count, find, integer, texts, wrong_subcommand};
+use super::{OK, Response, Result, catalog, find, integer, is, map, text, wrong_subcommand};
 use crate::acl::{DEFAULT, Denial, User};
-use crate::client::session::{After, Session};
+use crate::client::pipeline::Stop;
+use crate::client::session::Session;
 use crate::logging::Level;
-use crate::net::resp::{Writer, hex};
+use crate::net::resp::hex;
 use crate::server::Server;
 
 /// Maximum number of bits of a generated password.
-const BITS: i64 = 4096;
+const MAX_BITS: usize = 4096;
 
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.";
 
-pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.bulk(session.client.user().as_bytes());
+pub(super) fn whoami(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(session.client.user().clone().into())
 }
 
-/// `ACL CAT [category]`: lists the categories, or the commands of one.
-pub(super) fn cat(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let names: Vec<&str> = match arguments {
-        [] => category::NAMES.to_vec(),
+pub(super) fn cat(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    match args {
+        [] => Ok(Response::array(category::NAMES)),
         [name] => {
-            let name = String::from_utf8_lossy(name);
-            let Some(members) = catalog().members(&name) else {
-                return session.out.error(&format!("ERR Unknown category '{name}'"));
-            };
-            members
+            let unknown = || format!("ERR Unknown category '{}'", text(name));
+            Ok(Response::array(catalog().members(&text(name)).ok_or_else(unknown)?))
         }
-        _ => return session.out.error(&wrong_subcommand("ACL", "CAT")),
-    };
-    texts(&mut session.out, &names);
-}
-
-/// `ACL GENPASS [bits]`.
-pub(super) fn genpass(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let bits = match arguments {
-        [] => Some(256),
-        [bits] => integer(bits),
-        _ => return session.out.error(&wrong_subcommand("ACL", "GENPASS")),
-    };
-    let Some(bits) = bits else { return session.out.error(super::NOT_INTEGER) };
-    if !(1..=BITS).contains(&bits) {
-        return session.out.error("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096");
-    }
-    let digits = usize::try_from(bits).unwrap_or_default().div_ceil(4);
-    let mut bytes = vec![0; digits.div_ceil(2)];
-    match crate::net::tls::fill_random(&mut bytes) {
-        Ok(()) => session.out.bulk(&hex(&bytes).as_bytes()[..digits]),
-        Err(problem) => session.out.error(problem),
+        _ => Err(wrong_subcommand("ACL", "CAT")),
     }
 }
 
-pub(super) fn users(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let names: Vec<&str> = server.acl.users().iter().map(|(name, _)| &**name).collect();
-    texts(&mut session.out, &names);
+pub(super) fn genpass(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let bits = match args {
+        [] => 256,
+        [bits] => usize::try_from(integer(bits)?).unwrap_or(0),
+        _ => return Err(wrong_subcommand("ACL", "GENPASS")),
+    };
+    if !(1..=MAX_BITS).contains(&bits) {
+        return Err("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096".into());
+    }
+    let mut bytes = vec![0; bits.div_ceil(8)];
+    crate::net::tls::fill_random(&mut bytes)?;
+    Ok(hex(&bytes)[..bits.div_ceil(4)].into())
+}
+
+pub(super) fn users(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(Response::array(server.acl.users().iter().map(|(name, _)| &**name)))
 }
 
 /// Lists the users as a file has them.
-pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    texts(&mut session.out, &server.acl.users().text().lines().collect::<Vec<_>>());
+pub(super) fn list(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(Response::array(server.acl.users().text().lines()))
 }
 
-pub(super) fn getuser(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match server.acl.users().get(&String::from_utf8_lossy(arguments[0])) {
-        Some(user) => show(user, &mut session.out),
-        None => session.out.null(),
-    }
-}
-
-fn show(user: &User, out: &mut Writer) {
-    out.map(6);
-    out.bulk(b"flags");
-    let flags = user.flags();
-    out.set(flags.len());
-    for flag in flags {
-        out.bulk(flag.as_bytes());
-    }
-    out.bulk(b"passwords");
-    texts(out, &user.passwords().iter().map(String::as_str).collect::<Vec<_>>());
+pub(super) fn getuser(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let Some(user) = server.acl.users().get(&text(args[0])) else { return Ok(Response::Null) };
     let mut selectors = user.permissions();
-    let mut own = |out: &mut Writer| {
-        for (name, value) in selectors.next().into_iter().flatten() {
-            out.bulk(name.as_bytes());
-            out.bulk(value.as_bytes());
-        }
-    };
-    own(out);
-    out.bulk(b"selectors");
-    let others = user.permissions().len() - 1;
-    out.array(others);
-    for _ in 0..others {
-        out.map(3);
-        own(out);
-    }
+    let passwords = Response::array(user.passwords().iter().cloned());
+    Ok(map!("flags" => Response::set(user.flags()), "passwords" => passwords)
+        .and(selectors.next().into_iter().flatten())
+        .and([("selectors", Response::array(selectors.map(Response::map)))]))
 }
 
-/// `ACL SETUSER name [rule ...]`.
-pub(super) fn setuser(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let args: Result<Vec<&str>, _> = arguments.iter().map(|arg| std::str::from_utf8(arg)).collect();
-    let Ok([name, rules @ ..]) = args.as_deref() else {
-        return session.out.error("ERR names and rules of users must be valid UTF-8");
+pub(super) fn setuser(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let args: Option<Vec<&str>> = args.iter().map(|arg| std::str::from_utf8(arg).ok()).collect();
+    let Some([name, rules @ ..]) = args.as_deref() else {
+        return Err("ERR names and rules of users must be valid UTF-8".into());
     };
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
-        return session.out.error("ERR Usernames can't contain spaces or null characters");
+        return Err("ERR Usernames can't contain spaces or null characters".into());
     }
     let mut user = server.acl.users().get(name).cloned().unwrap_or_else(|| User::new(catalog()));
-    let result = user.apply_all(rules).map_err(|problem| format!("ERR {problem}"));
-    match result.and_then(|()| server.store_users(session.range(), &[(name, Some(&user))])) {
-        Ok(()) => {
-            session.note_write(server);
-            session.out.status("OK");
-        }
-        Err(problem) => session.out.error(&problem),
-    }
+    user.apply_all(rules).map_err(|error| format!("ERR {error}"))?;
+    server.store_users(session.range(), &[(name, Some(&user))])?;
+    session.note_write(server);
+    OK
 }
 
-/// `ACL DELUSER name [name ...]` replies with the number of removed users.
-pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]]) {
-    let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
+/// Replies with the number of removed users.
+pub(super) fn deluser(server: &mut Server, session: &mut Session, names: &[&[u8]]) -> Result {
+    let names: Vec<String> = names.iter().map(|name| text(name)).collect();
     if names.iter().any(|name| name == DEFAULT) {
-        return session.out.error("ERR The 'default' user cannot be removed");
+        return Err("ERR The 'default' user cannot be removed".into());
     }
-    let users = Arc::clone(server.acl.users());
-    let found = names.iter().filter(|name| users.get(name).is_some()).count();
+    let before = Arc::clone(server.acl.users());
     // Another range can still have a user that is unknown here.
-    match server.store_users(session.range(), &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>()) {
-        Ok(()) => {
-            session.note_write(server);
-            session.out.integer(count(found));
-            if server.acl.users().get(&session.client.user()).is_none() {
-                session.after = After::Close;
-            }
-        }
-        Err(problem) => session.out.error(&problem),
+    server.store_users(session.range(), &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>())?;
+    session.note_write(server);
+    if server.acl.users().get(&session.client.user()).is_none() {
+        session.stop = Some(Stop::Close);
     }
+    Ok(names.iter().filter(|name| before.get(name).is_some()).count().into())
 }
 
-/// `ACL LOG [count|RESET]`.
-pub(super) fn log(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let max = match arguments {
-        [] => Some(10),
-        [arg] if super::is(arg, "reset") => {
+pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let max = match args {
+        [] => 10,
+        [arg] if is(arg, "reset") => {
             server.acl.log.clear();
-            return session.out.status("OK");
+            return OK;
         }
-        [max] => integer(max),
-        _ => return session.out.error(&wrong_subcommand("ACL", "LOG")),
+        [max] => usize::try_from(integer(max)?).unwrap_or(0),
+        _ => return Err(wrong_subcommand("ACL", "LOG")),
     };
-    match max {
-        Some(max) => {
-            let max = usize::try_from(max).unwrap_or(0);
-            server.acl.log.show(max, server.now(), &mut session.out);
-        }
-        None => session.out.error(super::NOT_INTEGER),
-    }
+    server.acl.log.show(max, server.now(), &mut session.out);
+    Ok(Response::Written)
 }
 
-/// `ACL DRYRUN user command [argument ...]`: says whether a user may run a command.
-pub(super) fn dryrun(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let (name, args) = (String::from_utf8_lossy(arguments[0]), &arguments[1..]);
-    if server.acl.users().get(&name).is_none() {
-        return session.out.error(&format!("ERR User '{name}' not found"));
+pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let user = text(args[0]);
+    let call = &args[1..];
+    server.acl.users().get(&user).ok_or_else(|| format!("ERR User '{user}' not found"))?;
+    let command = find(call).ok_or_else(|| format!("ERR Command '{}' not found", text(call[0])))?;
+    if !command.takes(call.len()) {
+        return Err(command.misuse(&call[1..]).into());
     }
-    let Some(command) = find(args) else {
-        return session.out.error(&format!("ERR Command '{}' not found", String::from_utf8_lossy(args[0])));
-    };
-    if !command.takes(args.len()) {
-        return session.out.error(&command.misuse(&args[1..]));
-    }
-    let arg = |at: usize| String::from_utf8_lossy(args[at]);
-    let problem = match server.acl.users().denial(&name, command, args) {
-        None => return session.out.status("OK"),
+    let action = match server.acl.users().denial(&user, command, call) {
+        None => return OK,
         Some((Denial::Command, name)) => format!("run the '{name}' command"),
-        Some((Denial::Key(at), _)) => format!("access the '{}' key", arg(at)),
-        Some((Denial::Channel(at), _)) => format!("access the '{}' channel", arg(at)),
+        Some((Denial::Key(at), _)) => format!("access the '{}' key", text(call[at])),
+        Some((Denial::Channel(at), _)) => format!("access the '{}' channel", text(call[at])),
     };
-    session.out.bulk(format!("This user has no permissions to {problem}").as_bytes());
+    Ok(format!("This user has no permissions to {action}").into())
 }
 
 /// Replaces the users of all sites by those of the file.
-pub(super) fn load(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Some(path) = server.global.config.acl_file.clone() else { return session.out.error(NO_FILE) };
-    match server.load_users(session.range(), &path) {
-        Ok(()) => {
-            session.note_write(server);
-            session.out.status("OK");
-        }
-        Err(problem) => session.out.error(&format!(
-            "ERR {problem}WARNING: ACL errors detected, no change to the previously active ACL rules was performed"
-        )),
-    }
+pub(super) fn load(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
+    server.load_users(session.range(), &path).map_err(|error| {
+        format!("ERR {error}WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
+    })?;
+    session.note_write(server);
+    OK
 }
 
-/// Writes the users to the file.
-pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let Some(path) = server.global.config.acl_file.clone() else { return session.out.error(NO_FILE) };
-    match server.save_users(session.range(), &path) {
-        Ok(()) => {
-            session.note_write(server);
-            session.out.status("OK");
-        }
-        Err(error) => {
-            server.global.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
-            session.out.error("ERR There was an error trying to save the ACLs. Please check the server logs for more information");
-        }
+pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
+    if let Err(error) = server.save_users(session.range(), &path) {
+        server.global.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
+        return Err("ERR There was an error trying to save the ACLs. Please check the server logs for more information".into());
     }
+    session.note_write(server);
+    OK
 }

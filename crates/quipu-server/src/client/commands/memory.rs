@@ -1,9 +1,8 @@
 //! `MEMORY` about the server. `MEMORY USAGE` is a command of the store.
 
-use std::fmt::Write as _;
+use quipu_store::DATABASES;
 
-use quipu_store::{DATABASES, Output};
-
+use super::{OK, Response, Result, map};
 use crate::client::session::Session;
 use crate::server::Server;
 use crate::status::memory::MemoryUsage;
@@ -15,57 +14,41 @@ const EXPIRY: usize = 20;
 /// Minimum memory about which `DOCTOR` says something.
 const SMALL: u64 = 5 << 20;
 
-pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+pub(super) fn stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let store = &session.shard(server).site.store;
     let keys = store.len() as u64;
-    let out = &mut session.out;
-    let databases: Vec<_> = (0..DATABASES).map(|database| (database, store.keys_in(database))).collect();
-    let databases: Vec<_> = databases.into_iter().filter(|(_, (keys, _))| *keys > 0).collect();
     let net = memory.used.saturating_sub(memory.startup);
-    let share = |part: u64, whole: u64| part as f64 * 100.0 / whole.max(1) as f64;
-    let sizes = [
-        ("peak.allocated", memory.peak),
-        ("total.allocated", memory.used),
-        ("startup.allocated", memory.startup),
-        ("clients.slaves", memory.links),
-        ("clients.normal", memory.clients),
-        ("aof.buffer", memory.wal),
-        ("overhead.total", memory.overhead()),
-        ("keys.count", keys),
-        ("keys.bytes-per-key", net.checked_div(keys).unwrap_or(0)),
-        ("dataset.bytes", memory.dataset()),
-        ("allocator.allocated", memory.allocated),
-        ("allocator.resident", memory.resident),
-        ("fragmentation.bytes", memory.resident.saturating_sub(memory.allocated)),
-    ];
-    let shares = [
-        ("dataset.percentage", share(memory.dataset(), net)),
-        ("peak.percentage", share(memory.used, memory.peak)),
-        ("fragmentation", memory.fragmentation()),
-    ];
-    let integer = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    out.map(sizes.len() + shares.len() + databases.len());
-    for (name, value) in sizes {
-        out.bulk(name.as_bytes());
-        out.integer(integer(value));
-    }
-    for (name, value) in shares {
-        out.bulk(name.as_bytes());
-        out.double(value);
-    }
-    for (database, (keys, expiring)) in databases {
-        out.bulk(format!("db.{database}").as_bytes());
-        out.map(2);
-        for (name, size) in [("main", keys * KEY), ("expires", expiring * EXPIRY)] {
-            out.bulk(format!("overhead.hashtable.{name}").as_bytes());
-            out.integer(integer(size as u64));
-        }
-    }
+    let share = |part: u64, whole: u64| Response::Double(part as f64 * 100.0 / whole.max(1) as f64);
+    let databases = (0..DATABASES).filter_map(|database| {
+        let (keys @ 1.., expiring) = store.keys_in(database) else { return None };
+        let sizes =
+            map!("overhead.hashtable.main" => keys * KEY, "overhead.hashtable.expires" => expiring * EXPIRY);
+        Some((format!("db.{database}"), sizes))
+    });
+    let stats = map! {
+        "peak.allocated" => memory.peak,
+        "total.allocated" => memory.used,
+        "startup.allocated" => memory.startup,
+        "clients.slaves" => memory.links,
+        "clients.normal" => memory.clients,
+        "aof.buffer" => memory.wal,
+        "overhead.total" => memory.overhead(),
+        "keys.count" => keys,
+        "keys.bytes-per-key" => net.checked_div(keys).unwrap_or(0),
+        "dataset.bytes" => memory.dataset(),
+        "allocator.allocated" => memory.allocated,
+        "allocator.resident" => memory.resident,
+        "fragmentation.bytes" => memory.resident.saturating_sub(memory.allocated),
+        "dataset.percentage" => share(memory.dataset(), net),
+        "peak.percentage" => share(memory.used, memory.peak),
+        "fragmentation" => Response::Double(memory.fragmentation()),
+    };
+    Ok(stats.and(databases))
 }
 
 /// Explains what takes more memory than it should.
-pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let memory = MemoryUsage::of(server);
     let site = &session.shard(server).site;
     let store = &site.store;
@@ -80,23 +63,21 @@ pub(super) fn doctor(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
         (memory.clients / clients > 200 << 10, "Clients have large buffers: they send long pipelines, or do not read what they have subscribed to. CLIENT LIST shows them.".to_owned()),
         (gone > store.len() / 4 + 1000, format!("{gone} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
     ];
-    let mut text = String::new();
-    if memory.used < SMALL {
-        text.push_str("The server uses very little memory.\n");
-    }
-    for (_, finding) in findings.iter().filter(|(is_true, _)| *is_true && memory.used >= SMALL) {
-        // Writing to a string does not fail.
-        let _ = writeln!(text, "- {finding}");
-    }
-    session.out.text(if text.is_empty() { b"No problem was found.\n" } else { text.as_bytes() });
+    let lines: Vec<_> =
+        findings.iter().filter(|(is_true, _)| *is_true).map(|(_, text)| format!("- {text}\n")).collect();
+    Ok(Response::Text(match &lines[..] {
+        _ if memory.used < SMALL => "The server uses very little memory.\n".to_owned(),
+        [] => "No problem was found.\n".to_owned(),
+        _ => lines.concat(),
+    }))
 }
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
-pub(super) fn purge(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     server.shards.iter_mut().for_each(|shard| shard.wal.free_frames(u64::MAX));
-    session.out.status("OK");
+    OK
 }
 
-pub(super) fn malloc_stats(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.bulk(b"Stats not supported for the current allocator");
+pub(super) fn malloc_stats(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Ok("Stats not supported for the current allocator".into())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quipu_site::Wal;
 use quipu_store::Output;
 
-use super::is;
+use super::{OK, Response, Result, SYNTAX, array, integer, is, text};
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::migration::follow::Target;
@@ -19,119 +19,101 @@ fn request_save(server: &mut Server, session: &Session) -> u64 {
     shard.saves.request(&mut shard.site.store)
 }
 
-/// `SAVE`: replies when `dump.rdb` is complete. Other clients are served meanwhile.
-pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+/// Replies when `dump.rdb` is complete. Other clients are served meanwhile.
+pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let number = request_save(server, session);
     session.wait(server, WaitFor::Saved(number), 0);
+    Ok(Response::Written)
 }
 
-/// `BGSAVE [SCHEDULE]`.
-pub(super) fn bgsave(server: &mut Server, session: &mut Session, options: &[&[u8]]) {
-    match options {
+pub(super) fn bgsave(server: &mut Server, session: &mut Session, options: &[&[u8]]) -> Result {
+    let status = match options {
         [] if session.shard(server).saves.is_running() => {
-            session.out.error("ERR Background save already in progress")
+            return Err("ERR Background save already in progress".into());
         }
-        [] => {
-            request_save(server, session);
-            session.out.status("Background saving started");
-        }
-        [option] if is(option, "schedule") => {
-            request_save(server, session);
-            session.out.status("Background saving scheduled");
-        }
-        _ => session.out.error(super::SYNTAX),
-    }
+        [] => "Background saving started",
+        [option] if is(option, "schedule") => "Background saving scheduled",
+        _ => return Err(SYNTAX.into()),
+    };
+    request_save(server, session);
+    Ok(Response::status(status))
 }
 
-pub(super) fn lastsave(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.integer(i64::try_from(session.shard(server).saves.last()).unwrap_or(i64::MAX));
+pub(super) fn lastsave(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(session.shard(server).saves.last().into())
 }
 
-/// `SYNC`: sends the content as an RDB file, for `redis-cli --rdb`.
-pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+/// Sends the content as an RDB file, for `redis-cli --rdb`.
+pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.is_replica {
         // It would copy the content again and again, because no changes follow.
-        return session
-            .out
-            .error("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot");
+        return Err("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into());
     }
     let number = request_save(server, session);
     session.wait(server, WaitFor::Sent(number), 0);
+    Ok(Response::Written)
 }
 
 /// Fails, because only `SYNC` is supported. Replicas then try that.
-pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) {
+pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     session.is_replica = true;
-    session.out.error("ERR this server has no replicas");
+    Err("ERR this server has no replicas".into())
 }
 
-/// `REPLCONF option value ...`, which `redis-cli --rdb` and replicas send before they ask for an RDB file.
-pub(super) fn replconf(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let (options, []) = arguments.as_chunks::<2>() else { return session.out.error(super::SYNTAX) };
+/// Accepts the options that `redis-cli --rdb` and replicas send before they ask for an RDB file.
+pub(super) fn replconf(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    let (options, []) = args.as_chunks::<2>() else { return Err(SYNTAX.into()) };
     for [name, value] in options {
-        let is_port = is(name, "listening-port");
-        if is_port && super::integer(value).is_none() {
-            return session.out.error(super::NOT_INTEGER);
-        }
         let others = ["ack", "capa", "getack", "ip-address", "rdb-only", "rdb-filter-only"];
-        if !is_port && !others.iter().any(|known| is(name, known)) {
-            let name = String::from_utf8_lossy(name);
-            return session.out.error(&format!("ERR Unrecognized REPLCONF option: {name}"));
+        if is(name, "listening-port") {
+            integer(value)?;
+        } else if !others.iter().any(|known| is(name, known)) {
+            return Err(format!("ERR Unrecognized REPLCONF option: {}", text(name)).into());
         }
     }
-    session.out.status("OK");
+    OK
 }
 
-/// `REPLICAOF host port` and `REPLICAOF NO ONE`.
-pub(super) fn replicaof(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+pub(super) fn replicaof(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let shard = server.shards.first();
-    if is(arguments[0], "no") && is(arguments[1], "one") {
-        return match server.global.migration.following() {
-            Some(following) => {
-                Arc::clone(&following.progress).leave(following.source.clone());
-                let wait_for = WaitFor::Independent(Arc::clone(&following.progress));
-                session.wait(server, wait_for, 0);
-            }
-            None => session.out.status(&take_interruption(shard.directory(), &shard.logger)),
-        };
-    }
-    let (host, port) = (String::from_utf8_lossy(arguments[0]).into_owned(), super::integer(arguments[1]));
-    let Some(port) = port.and_then(|port| u16::try_from(port).ok()) else {
-        return session.out.error("ERR Invalid master port");
-    };
-    if let Some(following) =
-        server.global.migration.following().filter(|following| following.progress.stage() != Stage::Ended)
-    {
-        let is_same = (&following.source.host, following.source.port) == (&host, port);
-        return if is_same {
-            session.out.status("OK Already connected to specified master");
+    let following = server.global.migration.following();
+    if is(args[0], "no") && is(args[1], "one") {
+        if let Some(Following { progress, source, .. }) = following {
+            Arc::clone(progress).leave(source.clone());
+            session.wait(server, WaitFor::Independent(Arc::clone(progress)), 0);
         } else {
-            session.out.error("ERR this site follows another server: call REPLICAOF NO ONE first");
+            session.out.status(&take_interruption(shard.directory(), &shard.logger));
+        }
+        return Ok(Response::Written);
+    }
+    let host = text(args[0]);
+    let port =
+        integer(args[1]).ok().and_then(|port| u16::try_from(port).ok()).ok_or("ERR Invalid master port")?;
+    if let Some(Following { source, .. }) =
+        following.filter(|following| following.progress.stage() != Stage::Ended)
+    {
+        return if source.host == host && source.port == port {
+            Ok(Response::status("OK Already connected to specified master"))
+        } else {
+            Err("ERR this site follows another server: call REPLICAOF NO ONE first".into())
         };
     }
-    if let Some(problem) = shard.refusal(&server.global.config, true, true) {
-        return session.out.error(&problem);
-    }
+    shard.refusal(&server.global.config, true, true).map_or(Ok(()), Err)?;
     if server.shards.iter().any(|shard| !shard.site.store.is_empty()) {
-        return session
-            .out
-            .error("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL");
+        return Err("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into());
     }
     let setting = |name: &str| server.tunables.ignored.get(name).cloned().unwrap_or_default();
     let source = Source { host, port, user: setting("masteruser"), password: setting("masterauth") };
     let held = server.shards.ranges();
     let target = Target::new(&server.global.config, server.startup.port, &held);
-    match server.global.migration.follow(source, target, held, shard.directory()) {
-        Ok(()) => session.out.status("OK"),
-        Err(error) => session.out.error(&format!("ERR cannot write to the data directory: {error}")),
-    }
+    let started = server.global.migration.follow(source, target, held, shard.directory());
+    started.map_err(|error| format!("ERR cannot write to the data directory: {error}"))?;
+    OK
 }
 
 /// Replies that this is a primary without replicas, as `INFO` does, or what it follows.
-pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let shard = session.shard(server);
-    let out = &mut session.out;
-    let integer = |offset: u64| i64::try_from(offset).unwrap_or(i64::MAX);
     let ((host, port), state, offset) = match server.global.migration.following() {
         _ if shard.site.only_reads() => {
             let state = if shard.site.known_to_shared_log().is_some() { "connected" } else { "connect" };
@@ -145,17 +127,7 @@ pub(super) fn role(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
             };
             ((source.host.clone(), source.port), state, progress.offset())
         }
-        None => {
-            out.array(3);
-            out.bulk(b"master");
-            out.integer(integer(shard.wal.end()));
-            return out.array(0);
-        }
+        None => return Ok(array!["master", shard.wal.end(), array![]]),
     };
-    out.array(5);
-    out.bulk(b"slave");
-    out.bulk(host.as_bytes());
-    out.integer(port.into());
-    out.bulk(state.as_bytes());
-    out.integer(integer(offset));
+    Ok(array!["slave", host, port, state, offset])
 }

@@ -1,4 +1,9 @@
 //! Commands about the server, its clients and its sites. Commands on keys are in the store.
+//!
+//! `table.rs` has the specification of each command, and `response.rs` the values that handlers return. The other files have the
+//! handlers, whose arguments begin after the name of the command or subcommand.
+
+#![expect(clippy::unnecessary_wraps, reason = "all handlers have one signature")]
 
 mod acl;
 mod client;
@@ -6,47 +11,49 @@ mod cluster;
 mod command;
 mod config;
 mod connection;
-mod function;
-mod latency;
 mod memory;
 mod migration;
+mod observe;
 mod pubsub;
 mod replay;
+mod response;
 mod script;
 mod settings;
 pub(super) mod sites;
-mod slow;
 mod table;
 mod tracking;
 mod transaction;
 
-use quipu_store::{Output, parse_integer as integer};
+use std::borrow::Cow;
 
 pub(crate) use config::set_all;
-pub(crate) use table::{catalog, find, run, specs};
-pub(crate) use transaction::{Queued, Transaction};
+use response::{OK, array, map};
+pub(super) use response::{Response, Result, respond};
+pub(crate) use table::{catalog, find, named, run, specs};
 
-/// Writes a list of texts.
-fn texts(out: &mut dyn Output, texts: &[&str]) {
-    out.array(texts.len());
-    for text in texts {
-        out.bulk(text.as_bytes());
-    }
-}
+const SYNTAX: &str = "ERR syntax error";
 
 /// Returns true if an argument is this keyword, in any case.
-fn is(argument: &[u8], arg: &str) -> bool {
-    argument.eq_ignore_ascii_case(arg.as_bytes())
+fn is(arg: &[u8], keyword: &str) -> bool {
+    arg.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+fn text(arg: &[u8]) -> String {
+    String::from_utf8_lossy(arg).into_owned()
+}
+
+fn integer(arg: &[u8]) -> Result<i64> {
+    Ok(quipu_store::parse_integer(arg).ok_or("ERR value is not an integer or out of range")?)
+}
+
+/// Parses a timeout in milliseconds.
+fn timeout(arg: &[u8]) -> Result<u64> {
+    let millis = integer(arg).map_err(|_| "ERR timeout is not an integer or out of range")?;
+    Ok(u64::try_from(millis).map_err(|_| "ERR timeout is negative")?)
 }
 
 /// Returns the error of a subcommand with too many arguments.
-fn wrong_subcommand(command: &str, arg: &str) -> String {
-    format!("ERR unknown subcommand or wrong number of arguments for '{arg}'. Try {command} HELP.")
+fn wrong_subcommand(command: &str, subcommand: &str) -> Cow<'static, str> {
+    format!("ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP.")
+        .into()
 }
-
-fn count(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-const SYNTAX: &str = "ERR syntax error";
-const NOT_INTEGER: &str = "ERR value is not an integer or out of range";

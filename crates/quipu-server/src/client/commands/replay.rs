@@ -3,9 +3,9 @@
 //! The server holds the TTLs of replayed commands for as long as a connection that has replayed one is open. So no signal, crash or
 //! restart leaves keys that never expire.
 
-use quipu_store::{Call, CommandSpec, Output, Translation, split_by_key, translate};
+use quipu_store::{Call, CommandSpec, Translation, split_by_key, translate};
 
-use super::find;
+use super::{OK, Response, Result, SYNTAX, find, is, text};
 use crate::acl::Occasion;
 use crate::client::session::Session;
 use crate::migration::import::destination;
@@ -20,42 +20,32 @@ const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
 ///
 /// A command is one that a Redis has executed. An error means that the result differs from Redis's. `END` replies 1 if it must be
 /// called again.
-pub(crate) fn replay(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+pub(super) fn replay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let here = session.range();
-    let database = std::str::from_utf8(arguments[0]).ok().and_then(|number| number.parse().ok());
-    let result = match (arguments, database) {
-        ([arg], _) if arg.eq_ignore_ascii_case(b"begin") => {
+    let database = text(args[0]).parse().ok();
+    let result = match (args, database) {
+        ([arg], _) if is(arg, "begin") => {
             add_replayer(server, session);
-            Ok(None)
+            OK
         }
-        ([arg], _) if arg.eq_ignore_ascii_case(b"end") => end(server, session).map(Some),
-        ([_, args @ ..], Some(database)) if !args.is_empty() => {
+        ([arg], _) if is(arg, "end") => end(server, session).map(Response::from),
+        ([_, call @ ..], Some(database)) if !call.is_empty() => {
             add_replayer(server, session);
-            let parts = split_by_key(args);
-            let results = parts.iter().map(|args| route(server, session, database, args));
-            first_error(results).map(|()| None)
+            first_error(split_by_key(call).iter().map(|call| route(server, session, database, call))).and(OK)
         }
-        _ => Err("ERR syntax error".to_owned()),
+        _ => Err(SYNTAX.into()),
     };
     session.move_to(server, here);
-    match result {
-        Ok(None) => session.out.status("OK"),
-        Ok(Some(has_more)) => session.out.integer(has_more.into()),
-        Err(error) => session.out.error(&error),
-    }
+    result
 }
 
 /// Evaluates all results, and returns the first error.
-fn first_error(results: impl Iterator<Item = Result<(), String>>) -> Result<(), String> {
-    let mut first = Ok(());
-    for result in results {
-        first = first.and(result);
-    }
-    first
+fn first_error(results: impl Iterator<Item = Result<()>>) -> Result<()> {
+    results.reduce(Result::and).unwrap_or(Ok(()))
 }
 
 /// Releases some TTLs, unless another client still replays. Returns true if there may be more.
-fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
+fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
     let Global { migration, clients, .. } = &mut server.global;
     if migration.retain_replayers(&|id| id != session.client.id && clients.get(id).is_some()) {
         return Ok(false);
@@ -63,9 +53,7 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
     let mut has_more = false;
     for range in server.shards.ranges() {
         session.move_to(server, range);
-        if let Some(problem) = session.shard(server).refusal(&server.global.config, true, false) {
-            return Err(problem);
-        }
+        session.shard(server).refusal(&server.global.config, true, false).map_or(Ok(()), Err)?;
         has_more |= session.store(server).release_expiries(MAX_RELEASED);
         session.note_write(server);
     }
@@ -73,14 +61,13 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool, String> {
 }
 
 /// Runs a command in the shard of its keys. The keys of other servers are skipped: each server replays its own.
-fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
+fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
     let Some(all) = server.global.config.range(0) else { return run(server, session, database, args) };
     let command = find(args);
     // The commands of newer servers begin with their key.
     let keys =
         command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
     let ranges: Vec<u16> = keys.iter().map(|key| all.of_slot(slot(key)).number).collect();
-    let name = command.map_or("", |command| command.name);
     let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
         && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
@@ -96,44 +83,37 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
     if !has_patterns && ranges.iter().all(|range| *range == first) {
         return run_in(server, first, args);
     }
-    match (name, args) {
-        ("rename" | "renamenx", [_, from, _]) => run_in(server, first, &[b"DEL", from])?,
-        ("lmove", [_, from, _, end, _]) if end.eq_ignore_ascii_case(b"left") => {
-            run_in(server, first, &[b"LPOP", from])?;
-        }
-        ("lmove" | "rpoplpush", [_, from, ..]) => run_in(server, first, &[b"RPOP", from])?,
-        _ => {}
+    if let Some(removal) = command.and_then(|command| command.source_removal(&args[1..])) {
+        run_in(server, first, &[removal.as_bytes(), args[1]])?;
     }
     let written = ranges[destination(command, ranges.len())];
-    if server.shards.holds(written) { Err(CROSS_SHARD.to_owned()) } else { Ok(()) }
+    if server.shards.holds(written) { Err(CROSS_SHARD.into()) } else { Ok(()) }
 }
 
 /// Runs a command in the session's shard. It is not forwarded to a home, because Redis has made the decision.
-fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<(), String> {
+fn run(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
     let store = session.store(server);
     let Translation { calls, lacks } = translate(store, store.database(database)?, args);
     let result = first_error(calls.iter().map(|call| run_call(server, session, database, call)));
     session.finish_write(server);
-    result.and(lacks.map_or(Ok(()), |reason| Err(reason.to_owned())))
+    result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
 }
 
-fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<(), String> {
+fn run_call(server: &mut Server, session: &Session, database: usize, call: &Call<'_>) -> Result<()> {
     let database = session.store(server).database(database)?;
     let args = call.args();
     let Some(command) = find(&args).filter(|command| command.is_store() && command.takes(args.len())) else {
-        return call.run(session.store(server), database);
+        return Ok(call.run(session.store(server), database)?);
     };
     if command.is_script() || command.has_reserved_key(&args) {
-        return Err("ERR a script or a reserved key cannot be replayed".to_owned());
+        return Err("ERR a script or a reserved key cannot be replayed".into());
     }
-    if let Some(problem) = server.deny(&session.client, command, &args, Occasion::Sent) {
-        return Err(problem);
-    }
+    server.deny(&session.client, command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
     let (shard, global) = session.shard_mut(server);
     if shard.refusal(&global.config, true, command.grows).is_some() && !shard.has_new_room(global) {
         shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
     }
-    shard.with_events(global, database, command, &args, |site| call.run(&mut site.store, database))
+    Ok(shard.with_events(global, database, command, &args, |site| call.run(&mut site.store, database))?)
 }
 
 fn add_replayer(server: &mut Server, session: &Session) {

@@ -1,49 +1,67 @@
-//! `SCRIPT`. The commands that run scripts are in the store.
+//! `SCRIPT` and `FUNCTION`. The libraries are in the store, and change at the home. The commands that run code are in the store, too.
 
-use quipu_store::Output;
+use quipu_store::{Output, Script, run_function_command};
 
-use super::is;
+use super::{OK, Response, Result, is, map};
 use crate::client::session::Session;
 use crate::server::Server;
 
-pub(super) fn load(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match quipu_store::Script::load(session.store(server), arguments[0]) {
-        Ok(hash) => session.out.bulk(&hash),
-        Err(problem) => session.out.error(&problem),
-    }
+pub(super) fn load(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    Ok(Script::load(session.store(server), args[0])?[..].into())
 }
 
-pub(super) fn exists(server: &mut Server, session: &mut Session, hashes: &[&[u8]]) {
-    session.out.array(hashes.len());
-    for hash in hashes {
-        session.out.integer(session.store(server).scripts.text(hash).is_some().into());
-    }
+pub(super) fn exists(server: &mut Server, session: &mut Session, hashes: &[&[u8]]) -> Result {
+    let scripts = &session.store(server).scripts;
+    Ok(Response::array(hashes.iter().map(|hash| scripts.text(hash).is_some())))
 }
 
-pub(super) fn flush(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match arguments {
-        [] => {}
-        [mode] if is(mode, "async") || is(mode, "sync") => {}
-        _ => return session.out.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"),
+pub(super) fn flush(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    if args.len() > 1 || args.iter().any(|mode| !is(mode, "async") && !is(mode, "sync")) {
+        return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
     }
-    quipu_store::Script::forget_all(session.store(server));
-    session.out.status("OK");
+    Script::forget_all(session.store(server));
+    OK
 }
 
-pub(super) fn kill(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    match server.global.script.kill(false) {
-        Ok(()) => session.out.status("OK"),
-        Err(problem) => session.out.error(problem),
-    }
+pub(super) fn kill<const IS_FUNCTION: bool>(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    server.global.script.kill(IS_FUNCTION)?;
+    OK
 }
 
 /// There is no debugger, so only `NO` is accepted.
-pub(super) fn debug(_: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    match arguments[0] {
-        mode if is(mode, "no") => session.out.status("OK"),
-        mode if is(mode, "yes") || is(mode, "sync") => {
-            session.out.error("ERR this server has no Lua debugger");
-        }
-        _ => session.out.error("ERR Use SCRIPT DEBUG YES/SYNC/NO"),
+pub(super) fn debug(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
+    match args[0] {
+        mode if is(mode, "no") => OK,
+        mode if is(mode, "yes") || is(mode, "sync") => Err("ERR this server has no Lua debugger".into()),
+        _ => Err("ERR Use SCRIPT DEBUG YES/SYNC/NO".into()),
     }
+}
+
+/// Runs a subcommand of `FUNCTION` that the store implements, at the home if it changes the libraries.
+pub(super) fn function(name: &str, server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let call = [&[b"function", name.as_bytes()], args].concat();
+    let change = super::find(&call).filter(|command| command.writes);
+    if let Some(command) = change {
+        session.shard(server).refusal(&server.global.config, true, command.grows).map_or(Ok(()), Err)?;
+        if session.forward_without_keys(server, &call) {
+            return Ok(Response::Written);
+        }
+    }
+    run_function_command(session.store(server), &call[1..], &mut session.out);
+    if change.is_some() {
+        session.note_write(server);
+    }
+    Ok(Response::Written)
+}
+
+/// Shows the function that runs, and the numbers of libraries and functions.
+pub(super) fn function_stats(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let (libraries, functions) = session.store(server).libraries().counts();
+    session.out.map(2);
+    session.out.bulk(b"running_script");
+    if !server.global.script.show_function(&mut session.out) {
+        session.out.null();
+    }
+    session.out.bulk(b"engines");
+    Ok(map!("LUA" => map!("libraries_count" => libraries, "functions_count" => functions)))
 }

@@ -14,300 +14,171 @@ use crate::server::Server;
 use crate::shard::saves::NAME;
 use crate::slots::numbers;
 
-type Read = fn(&Server) -> String;
+/// A setting that has an effect here.
+struct Setting {
+    name: &'static str,
+    read: fn(&Server) -> String,
+    /// Without it, the setting accepts only its current value.
+    write: Option<WriteSetting>,
+}
 
 /// Sets a value, or returns the reason for which it cannot.
-type Write = fn(&mut Server, &str) -> Result<(), &'static str>;
+type WriteSetting = fn(&mut Server, &str) -> Result<(), &'static str>;
+
+const fn setting(name: &'static str, read: fn(&Server) -> String, write: WriteSetting) -> Setting {
+    Setting { name, read, write: Some(write) }
+}
+
+/// Returns a setting that cannot change while the server runs.
+const fn fixed(name: &'static str, read: fn(&Server) -> String) -> Setting {
+    Setting { name, read, write: None }
+}
+
+/// Returns a setting for a numeric field of the server, with a minimum.
+macro_rules! number {
+    ($name:literal, $least:literal, $($field:ident).+) => {
+        setting($name, |server| server.$($field).+.to_string(), |server, value| {
+            number(value, $least).map(|number| server.$($field).+ = number)
+        })
+    };
+}
+
+/// Returns a setting for the name of a file for TLS. The file is read after all settings of the command were changed.
+macro_rules! tls_file {
+    ($name:literal, $field:ident) => {
+        setting(
+            $name,
+            |server| shown(server.global.config.tls.$field.as_ref()),
+            |server, value| {
+                server.global.config.tls.$field = (!value.is_empty()).then(|| value.into());
+                Ok(())
+            },
+        )
+    };
+}
 
 const POLICIES: &str = "argument must be one of the following: volatile-lru, volatile-lfu, volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction";
+const SWITCH: &str = "argument must be 'yes' or 'no'";
 
-/// Settings that have an effect here.
-const SETTINGS: &[(&str, Read, Write)] = &[
-    ("acl-pubsub-default", |_| "resetchannels".to_owned(), |_, value| only("resetchannels", value)),
-    (
-        "aclfile",
-        |server| shown(server.global.config.acl_file.as_ref()),
-        |server, value| only(&shown(server.global.config.acl_file.as_ref()), value),
-    ),
-    (
-        "acllog-max-len",
-        |server| server.acl.log.longest.to_string(),
-        |server, value| number(value, 0).map(|number| server.acl.log.longest = number),
-    ),
-    ("appendfsync", |server| fsync(server).to_owned(), |server, value| only(fsync(server), value)),
-    ("appendonly", |_| "yes".to_owned(), |_, value| only("yes", value)),
-    ("bind", |server| bind(server), |server, value| only(&bind(server), value)),
-    (
-        "busy-reply-threshold",
-        |server| server.tunables.script_timeout.to_string(),
-        |server, value| number(value, 0).map(|number| server.tunables.script_timeout = number),
-    ),
-    (
-        "client-output-buffer-limit",
-        |server| server.global.clients.budget().limits(),
-        |server, value| server.global.clients.budget().set_limits(value),
-    ),
-    ("databases", |_| DATABASES.to_string(), |_, value| only("16", value)),
-    ("dbfilename", |_| NAME.to_owned(), |_, value| only(NAME, value)),
-    (
-        "dir",
-        |server| server.global.config.data.display().to_string(),
-        |server, value| only(&server.global.config.data.display().to_string(), value),
-    ),
-    (
-        "latency-monitor-threshold",
-        |server| server.global.latency.threshold().to_string(),
-        |server, value| number(value, 0).map(|millis| server.global.latency.set_threshold(millis)),
-    ),
-    (
-        "latency-tracking",
-        |server| if server.command_stats.durations.are_kept { "yes" } else { "no" }.to_owned(),
-        |server, value| {
-            let is_on = ["no", "yes"].iter().position(|arg| value.eq_ignore_ascii_case(arg));
-            server.command_stats.durations.are_kept = is_on.ok_or("argument must be 'yes' or 'no'")? == 1;
-            Ok(())
-        },
-    ),
-    (
-        "latency-tracking-info-percentiles",
-        |server| {
-            let shown = &server.command_stats.durations.shown;
-            shown.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
-        },
-        |server, value| {
-            let percent = |arg: &str| arg.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
-            let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
-            server.command_stats.durations.shown =
-                percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
-            Ok(())
-        },
-    ),
-    (
-        "hold",
-        |server| listed(server.ranges.iter().flat_map(Ranges::wanted)),
-        |server, value| {
-            let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
-            let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
-            ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some())
-        },
-    ),
-    (
-        "http-timeout",
-        |server| server.tunables.http_timeout.to_string(),
-        |server, value| number(value, 1).map(|seconds| server.tunables.http_timeout = seconds),
-    ),
-    (
-        "lfu-decay-time",
-        |server| store(server).keys.counting()[1].to_string(),
-        |server, value| {
-            let [factor, _] = store(server).keys.counting();
-            number(value, 0).map(|decay| {
-                server.shards.stores_mut().for_each(|store| store.keys.set_counting([factor, decay]))
-            })
-        },
-    ),
-    (
-        "lfu-log-factor",
-        |server| store(server).keys.counting()[0].to_string(),
-        |server, value| {
-            let [_, decay] = store(server).keys.counting();
-            number(value, 0).map(|factor| {
-                server.shards.stores_mut().for_each(|store| store.keys.set_counting([factor, decay]))
-            })
-        },
-    ),
-    (
-        "loglevel",
-        |server| server.global.logger.level().to_string(),
-        |server, value| {
-            value
-                .parse()
-                .map(|level| server.global.logger.set_level(level))
-                .map_err(|_| "argument must be one of the following: debug, verbose, notice, warning")
-        },
-    ),
-    (
-        "lua-time-limit",
-        |server| server.tunables.script_timeout.to_string(),
-        |server, value| number(value, 0).map(|number| server.tunables.script_timeout = number),
-    ),
-    (
-        "maxclients",
-        |server| server.global.config.max_clients.to_string(),
-        |server, value| {
-            let clients = number(value, 1)?;
-            if reserve_files(clients) < clients {
-                return Err("the system does not allow enough open files");
-            }
-            server.global.config.max_clients = clients;
-            Ok(())
-        },
-    ),
-    (
-        "maxclients-per-address",
-        |server| server.global.config.max_clients_per_address.to_string(),
-        |server, value| {
-            number(value, 0).map(|clients| server.global.config.max_clients_per_address = clients)
-        },
-    ),
-    (
-        "maxcommands-per-second",
-        |server| server.global.config.max_commands.to_string(),
-        |server, value| number(value, 0).map(|commands| server.global.config.max_commands = commands),
-    ),
-    (
-        "maxmemory",
-        |server| server.global.config.max_memory.to_string(),
-        |server, value| {
-            server.global.config.max_memory = size(value).ok_or("argument must be a memory value")?;
-            wake_eviction(server);
-            Ok(())
-        },
-    ),
-    (
-        "maxmemory-clients",
-        |server| server.global.clients.budget().max_total(),
-        |server, value| server.global.clients.budget().set_max_total(value),
-    ),
-    (
-        "maxmemory-policy",
-        |server| store(server).eviction.policy().0.to_string(),
-        |server, value| {
-            let policy = value.parse().map_err(|_| POLICIES)?;
-            let samples = store(server).eviction.policy().1;
-            server.shards.stores_mut().for_each(|store| store.set_policy(policy, samples));
-            wake_eviction(server);
-            Ok(())
-        },
-    ),
-    (
-        "maxmemory-samples",
-        |server| store(server).eviction.policy().1.to_string(),
-        |server, value| {
-            let policy = store(server).eviction.policy().0;
-            number(value, 1)
-                .map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(policy, samples)))
-        },
-    ),
-    (
-        "notify-keyspace-events",
-        |server| server.global.events.flags(),
-        |server, value| {
-            let is_valid = server.global.events.set(value);
-            if is_valid { Ok(()) } else { Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.") }
-        },
-    ),
-    ("port", |server| port(server).to_string(), |server, value| only(&port(server).to_string(), value)),
-    (
-        "protected-mode",
-        |_| "yes".to_owned(),
-        |_, value| only("yes", value).map_err(|_| "other machines always need a password"),
-    ),
-    (
-        "proto-max-bulk-len",
-        |server| server.tunables.max_bulk.to_string(),
-        |server, value| {
-            let bytes =
-                size(value).filter(|bytes| *bytes >= 1 << 20).ok_or("argument must be at least 1mb")?;
-            server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
-            if bytes > ARGUMENT as u64 {
-                server
-                    .global
-                    .logger
-                    .log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
-            }
-            Ok(())
-        },
-    ),
-    (
-        "remember-ids",
-        |server| server.global.config.remember_ids.to_string(),
-        |server, value| {
-            server.global.config.remember_ids = number::<u32>(value, 0)?.into();
-            let millis = 1000 * server.global.config.remember_ids;
-            server.shards.stores_mut().for_each(|store| store.remember_ids(millis));
-            Ok(())
-        },
-    ),
-    (
-        "requirepass",
-        |server| server.global.config.password.clone().unwrap_or_default(),
-        |server, value| {
-            if value.is_empty() && !server.global.config.is_local() {
-                return Err("other machines can reach this server");
-            }
-            server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
-            server.global.config.legacy.password = None;
-            server.read_users();
-            Ok(())
-        },
-    ),
-    (
-        "slowlog-log-slower-than",
-        |server| server.slow.settings.slower_than.to_string(),
-        |server, value| number(value, -1).map(|number| server.slow.settings.slower_than = number),
-    ),
-    (
-        "slowlog-max-len",
-        |server| server.slow.settings.max_len.to_string(),
-        |server, value| number(value, 0).map(|number| server.slow.settings.max_len = number),
-    ),
-    (
-        "stream-node-max-entries",
-        |server| store(server).stream_node().to_string(),
-        |server, value| {
-            number(value, 0)
-                .map(|entries| server.shards.stores_mut().for_each(|store| store.set_stream_node(entries)))
-        },
-    ),
-    (
-        "tcp-keepalive",
-        |server| server.tunables.tcp_keepalive.to_string(),
-        |server, value| {
-            number(value, 0)
-                .map(|seconds: u32| server.tunables.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
-        },
-    ),
-    (
-        "timeout",
-        |server| server.tunables.idle_timeout.to_string(),
-        |server, value| number(value, 0).map(|seconds| server.tunables.idle_timeout = seconds),
-    ),
-    (
-        "tls-auth-clients",
-        |server| server.global.config.tls.auth_clients().name().to_owned(),
-        |server, value| value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule)),
-    ),
-    (
-        "tls-ca-cert-file",
-        |server| shown(server.global.config.tls.ca_cert_file.as_ref()),
-        |server, value| set_file(&mut server.global.config.tls.ca_cert_file, value),
-    ),
-    (
-        "tls-cert-file",
-        |server| shown(server.global.config.tls.cert_file.as_ref()),
-        |server, value| set_file(&mut server.global.config.tls.cert_file, value),
-    ),
-    (
-        "tls-key-file",
-        |server| shown(server.global.config.tls.key_file.as_ref()),
-        |server, value| set_file(&mut server.global.config.tls.key_file, value),
-    ),
-    (
-        "tls-cluster",
-        |server| server.global.config.tls.cluster.name().to_owned(),
-        |server, value| value.parse().map(|rule| server.global.config.tls.cluster = rule),
-    ),
-    (
-        "tls-port",
-        |server| tls_port(server).to_string(),
-        |server, value| only(&tls_port(server).to_string(), value),
-    ),
-    (
-        "tracking-table-max-keys",
-        |server| server.global.tracking.max_keys().to_string(),
-        |server, value| number(value, 0).map(|number| server.global.tracking.set_max_keys(number)),
-    ),
+#[rustfmt::skip]
+const SETTINGS: &[Setting] = &[
+    fixed("acl-pubsub-default", |_| "resetchannels".to_owned()),
+    fixed("aclfile", |server| shown(server.global.config.acl_file.as_ref())),
+    number!("acllog-max-len", 0, acl.log.longest),
+    fixed("appendfsync", |server| server.global.config.fsync.name().to_owned()),
+    fixed("appendonly", |_| "yes".to_owned()),
+    fixed("bind", |server| spaced(&server.global.config.bind)),
+    number!("busy-reply-threshold", 0, tunables.script_timeout),
+    setting("client-output-buffer-limit", |server| server.global.clients.budget().limits(), |server, value| {
+        server.global.clients.budget().set_limits(value)
+    }),
+    fixed("databases", |_| DATABASES.to_string()),
+    fixed("dbfilename", |_| NAME.to_owned()),
+    fixed("dir", |server| server.global.config.data.display().to_string()),
+    setting("latency-monitor-threshold", |server| server.global.latency.threshold().to_string(), |server, value| {
+        number(value, 0).map(|millis| server.global.latency.set_threshold(millis))
+    }),
+    setting("latency-tracking", |server| if server.command_stats.durations.are_kept { "yes" } else { "no" }.to_owned(), |server, value| {
+        switch(value).map(|is_on| server.command_stats.durations.are_kept = is_on).ok_or(SWITCH)
+    }),
+    setting("latency-tracking-info-percentiles", |server| spaced(&server.command_stats.durations.shown), |server, value| {
+        let percent = |word: &str| word.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
+        let percentiles: Option<Vec<f64>> = value.split_whitespace().map(percent).collect();
+        server.command_stats.durations.shown = percentiles.ok_or("percentiles must be numbers between 0.0 and 100.0")?;
+        Ok(())
+    }),
+    setting("hold", |server| listed(server.ranges.iter().flat_map(Ranges::wanted)), |server, value| {
+        let wanted = numbers(value).ok_or("expected range numbers, such as 0-3 or 0,2,5")?;
+        let ranges = server.ranges.as_mut().ok_or("the server was started without --ranges")?;
+        ranges.set_wanted(wanted, &server.shards.ranges(), server.global.config.shared_log.is_some())
+    }),
+    number!("http-timeout", 1, tunables.http_timeout),
+    setting("lfu-decay-time", |server| store(server).keys.counting()[1].to_string(), set_counting::<1>),
+    setting("lfu-log-factor", |server| store(server).keys.counting()[0].to_string(), set_counting::<0>),
+    setting("loglevel", |server| server.global.logger.level().to_string(), |server, value| {
+        let level = value.parse().map_err(|_| "argument must be one of the following: debug, verbose, notice, warning");
+        level.map(|level| server.global.logger.set_level(level))
+    }),
+    number!("lua-time-limit", 0, tunables.script_timeout),
+    setting("maxclients", |server| server.global.config.max_clients.to_string(), |server, value| {
+        let clients = number(value, 1)?;
+        if reserve_files(clients) < clients {
+            return Err("the system does not allow enough open files");
+        }
+        server.global.config.max_clients = clients;
+        Ok(())
+    }),
+    number!("maxclients-per-address", 0, global.config.max_clients_per_address),
+    number!("maxcommands-per-second", 0, global.config.max_commands),
+    setting("maxmemory", |server| server.global.config.max_memory.to_string(), |server, value| {
+        server.global.config.max_memory = size(value).ok_or("argument must be a memory value")?;
+        wake_eviction(server);
+        Ok(())
+    }),
+    setting("maxmemory-clients", |server| server.global.clients.budget().max_total(), |server, value| {
+        server.global.clients.budget().set_max_total(value)
+    }),
+    setting("maxmemory-policy", |server| store(server).eviction.policy().0.to_string(), |server, value| {
+        let policy = value.parse().map_err(|_| POLICIES)?;
+        server.shards.stores_mut().for_each(|store| store.set_policy(policy, store.eviction.policy().1));
+        wake_eviction(server);
+        Ok(())
+    }),
+    setting("maxmemory-samples", |server| store(server).eviction.policy().1.to_string(), |server, value| {
+        number(value, 1).map(|samples| server.shards.stores_mut().for_each(|store| store.set_policy(store.eviction.policy().0, samples)))
+    }),
+    setting("notify-keyspace-events", |server| server.global.events.flags(), |server, value| {
+        server.global.events.set(value).then_some(()).ok_or("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    }),
+    fixed("port", |server| if server.global.config.has_only_tls() { 0 } else { server.startup.port }.to_string()),
+    setting("protected-mode", |_| "yes".to_owned(), |_, value| {
+        (switch(value) == Some(true)).then_some(()).ok_or("other machines always need a password")
+    }),
+    setting("proto-max-bulk-len", |server| server.tunables.max_bulk.to_string(), |server, value| {
+        let bytes = size(value).filter(|bytes| *bytes >= 1 << 20).ok_or("argument must be at least 1mb")?;
+        server.tunables.max_bulk = usize::try_from(bytes).unwrap_or(usize::MAX).min(ARGUMENT);
+        if bytes > ARGUMENT as u64 {
+            server.global.logger.log(Level::Warning, "proto-max-bulk-len is lowered to its maximum, 512mb");
+        }
+        Ok(())
+    }),
+    setting("remember-ids", |server| server.global.config.remember_ids.to_string(), |server, value| {
+        let seconds = number::<u32>(value, 0)?.into();
+        server.global.config.remember_ids = seconds;
+        server.shards.stores_mut().for_each(|store| store.remember_ids(1000 * seconds));
+        Ok(())
+    }),
+    setting("requirepass", |server| server.global.config.password.clone().unwrap_or_default(), |server, value| {
+        if value.is_empty() && !server.global.config.is_local() {
+            return Err("other machines can reach this server");
+        }
+        server.global.config.password = Some(value.to_owned()).filter(|value| !value.is_empty());
+        server.global.config.legacy.password = None;
+        server.read_users();
+        Ok(())
+    }),
+    number!("slowlog-log-slower-than", -1, slow.settings.slower_than),
+    number!("slowlog-max-len", 0, slow.settings.max_len),
+    setting("stream-node-max-entries", |server| store(server).stream_node().to_string(), |server, value| {
+        number(value, 0).map(|entries| server.shards.stores_mut().for_each(|store| store.set_stream_node(entries)))
+    }),
+    setting("tcp-keepalive", |server| server.tunables.tcp_keepalive.to_string(), |server, value| {
+        number(value, 0).map(|seconds: u32| server.tunables.tcp_keepalive = seconds.try_into().unwrap_or(u16::MAX))
+    }),
+    number!("timeout", 0, tunables.idle_timeout),
+    setting("tls-auth-clients", |server| server.global.config.tls.auth_clients().name().to_owned(), |server, value| {
+        value.parse().map(|rule| server.global.config.tls.auth_clients = Some(rule))
+    }),
+    tls_file!("tls-ca-cert-file", ca_cert_file),
+    tls_file!("tls-cert-file", cert_file),
+    tls_file!("tls-key-file", key_file),
+    setting("tls-cluster", |server| server.global.config.tls.cluster.name().to_owned(), |server, value| {
+        value.parse().map(|rule| server.global.config.tls.cluster = rule)
+    }),
+    fixed("tls-port", |server| server.global.config.tls.port.unwrap_or(0).to_string()),
+    setting("tracking-table-max-keys", |server| server.global.tracking.max_keys().to_string(), |server, value| {
+        number(value, 0).map(|keys| server.global.tracking.set_max_keys(keys))
+    }),
 ];
 
 /// Settings that tune Redis and have no effect here, with the defaults of Redis. Changed values are stored, because
@@ -357,59 +228,49 @@ const TUNING: &[(&str, &str)] = &[
 ];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    SETTINGS.iter().map(|(name, ..)| *name).chain(TUNING.iter().map(|(name, _)| *name))
+    SETTINGS.iter().map(|setting| setting.name).chain(TUNING.iter().map(|(name, _)| *name))
 }
 
 pub(super) fn read(server: &Server, name: &str) -> Option<String> {
-    if let Some((_, read, _)) = SETTINGS.iter().find(|(known, ..)| *known == name) {
-        return Some(read(server));
+    if let Some(setting) = SETTINGS.iter().find(|setting| setting.name == name) {
+        return Some((setting.read)(server));
     }
     let (name, default) = TUNING.iter().find(|(known, _)| *known == name)?;
     Some(server.tunables.ignored.get(*name).cloned().unwrap_or_else(|| (*default).to_owned()))
 }
 
 pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
-    if let Some((_, _, write)) = SETTINGS.iter().find(|(known, ..)| *known == name) {
-        return write(server, value);
+    match SETTINGS.iter().find(|setting| setting.name == name) {
+        Some(Setting { write: Some(write), .. }) => write(server, value),
+        Some(Setting { read, .. }) if read(server).eq_ignore_ascii_case(value) => Ok(()),
+        Some(_) => Err("this server cannot change it while it runs"),
+        None => write_ignored(server, name, value),
     }
-    if let Some((name, default)) = TUNING.iter().find(|(known, _)| *known == name) {
-        let is_switch = |text: &str| text.eq_ignore_ascii_case("yes") || text.eq_ignore_ascii_case("no");
-        let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
-        if is_switch(default) && !is_switch(value) {
-            return Err("argument must be 'yes' or 'no'");
-        } else if *name == "save" && !is_save_points(value) {
-            return Err("Invalid save parameters");
-        } else if is_number(default) && !is_number(value) {
-            return Err("argument couldn't be parsed into an integer");
-        }
-        // Only `REPLICAOF` reads the login.
-        if value != *default
-            && !name.starts_with("master")
-            && server.tunables.ignored.get(*name).is_none_or(|old| old != value)
-        {
-            server
-                .global
-                .logger
-                .log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
-        }
-        server.tunables.ignored.insert((*name).to_owned(), value.to_owned());
+}
+
+/// Checks and stores the value of a setting without an effect.
+fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
+    let (_, default) = TUNING.iter().find(|(known, _)| *known == name).ok_or("there is no such setting")?;
+    let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
+    if switch(default).is_some() && switch(value).is_none() {
+        return Err(SWITCH);
+    } else if name == "save" && !is_save_points(value) {
+        return Err("Invalid save parameters");
+    } else if is_number(default) && !is_number(value) {
+        return Err("argument couldn't be parsed into an integer");
+    }
+    let old = server.tunables.ignored.insert(name.to_owned(), value.to_owned());
+    // Only `REPLICAOF` reads the login.
+    if value != *default && !name.starts_with("master") && old.is_none_or(|old| old != value) {
+        server.global.logger.log(Level::Notice, format!("the setting `{name}` has no effect on this server"));
     }
     Ok(())
 }
 
 /// Returns true for pairs of seconds and changes.
 fn is_save_points(value: &str) -> bool {
-    let args = || value.split_whitespace();
-    args().count().is_multiple_of(2) && args().all(|arg| arg.parse::<u64>().is_ok())
-}
-
-/// Accepts only the current value, for settings that cannot be changed while the server runs.
-fn only(current: &str, value: &str) -> Result<(), &'static str> {
-    if current.eq_ignore_ascii_case(value) {
-        Ok(())
-    } else {
-        Err("this server cannot change it while it runs")
-    }
+    let words = || value.split_whitespace();
+    words().count().is_multiple_of(2) && words().all(|word| word.parse::<u64>().is_ok())
 }
 
 /// Returns a store. All have the same settings.
@@ -422,31 +283,24 @@ fn wake_eviction(server: &Server) {
     server.shards.iter().for_each(|shard| shard.eviction_waker().notify_one());
 }
 
-fn fsync(server: &Server) -> &'static str {
-    server.global.config.fsync.name()
+/// Sets one of the two parameters of LFU: the factor or the decay time.
+fn set_counting<const AT: usize>(server: &mut Server, value: &str) -> Result<(), &'static str> {
+    let mut counting = store(server).keys.counting();
+    counting[AT] = number(value, 0)?;
+    server.shards.stores_mut().for_each(|store| store.keys.set_counting(counting));
+    Ok(())
 }
 
-fn bind(server: &Server) -> String {
-    server.global.config.bind.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+fn switch(value: &str) -> Option<bool> {
+    ["no", "yes"].iter().position(|word| value.eq_ignore_ascii_case(word)).map(|at| at == 1)
 }
 
-fn port(server: &Server) -> u16 {
-    if server.global.config.has_only_tls() { 0 } else { server.startup.port }
-}
-
-fn tls_port(server: &Server) -> u16 {
-    server.global.config.tls.port.unwrap_or(0)
+fn spaced(values: &[impl ToString]) -> String {
+    values.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }
 
 fn shown(file: Option<&PathBuf>) -> String {
     file.map_or_else(String::new, |file| file.display().to_string())
-}
-
-/// Notes the name of a file. It is read after all settings of the command were changed.
-#[expect(clippy::unnecessary_wraps, reason = "the form of a setting")]
-fn set_file(file: &mut Option<PathBuf>, value: &str) -> Result<(), &'static str> {
-    *file = Some(value).filter(|value| !value.is_empty()).map(PathBuf::from);
-    Ok(())
 }
 
 fn number<T: TryFrom<i64>>(value: &str, least: i64) -> Result<T, &'static str> {

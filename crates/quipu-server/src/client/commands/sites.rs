@@ -4,8 +4,9 @@ use quipu_crdt::wire;
 use quipu_site::{Site, Wal};
 use quipu_store::{CommandSpec, Output, flag, move_home};
 
-use super::{NOT_INTEGER, integer};
+use super::{Response, Result, array, integer, text, timeout};
 use crate::acl::Occasion;
+use crate::client::fan_out::in_each_shard;
 use crate::client::session::Session;
 use crate::client::wait_for::WaitFor;
 use crate::config::network::SharedLog;
@@ -15,79 +16,65 @@ use crate::server::Server;
 const CANNOT_MOVE: &str = "MISCONF the write-ahead log cannot be written, and the home cannot be moved safely: free disk space, or \
     stop this site and run `quipu home SITE --force` at another one";
 
-/// `QUIPU.MEMBERS`: lists the name, address and state of each site.
-pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (shard, global) = session.shard_mut(server);
-    if let Some(problem) = shard.refusal(&global.config, false, false) {
-        return session.out.error(&problem);
-    }
-    let members = shard.site.members();
-    session.out.array(members.len());
-    for (name, address) in members {
-        let peer = shard.site.peer(name.as_str().into());
-        let state = match peer {
-            _ if name == shard.site.name().as_str() => "this site",
-            Some(peer) if peer.is_linked() => "linked",
-            _ if shard.site.only_reads() => "in the log",
-            _ => "away",
+/// Lists the name, address and state of each site, for each shard.
+pub(super) fn members(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let lists = in_each_shard(server, session, |server, session| {
+        let shard = session.shard(server);
+        shard.refusal(&server.global.config, false, false).map_or(Ok(()), Err)?;
+        let describe = |(name, address): (String, String)| {
+            let state = match shard.site.peer(name.as_str().into()) {
+                _ if name == shard.site.name().as_str() => "this site",
+                Some(peer) if peer.is_linked() => "linked",
+                _ if shard.site.only_reads() => "in the log",
+                _ => "away",
+            };
+            array![name, SharedLog::direct(&address), state]
         };
-        session.out.array(3);
-        session.out.bulk(name.as_bytes());
-        session.out.bulk(SharedLog::direct(&address).as_bytes());
-        session.out.bulk(state.as_bytes());
-    }
+        Ok(shard.site.members().into_iter().map(describe).collect())
+    });
+    Ok(Response::array(lists.into_iter().collect::<Result<Vec<Vec<_>>>>()?.into_iter().flatten()))
 }
 
-/// `QUIPU.FORGET site`: removes a site from the members, so that the log is no longer kept for it.
-pub(super) fn forget(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let (shard, global) = session.shard_mut(server);
-    if let Some(problem) = shard.refusal(&global.config, false, false) {
-        return session.out.error(&problem);
-    }
-    match shard.site.forget(&String::from_utf8_lossy(arguments[0])) {
-        Ok(was_member) => {
-            shard.request_commit();
-            session.out.integer(i64::from(was_member));
-        }
-        Err(problem) => session.out.error(&format!("ERR {problem}")),
-    }
+/// Removes a site from the members, so that the WAL is no longer kept for it. Replies with the number of shards that had it.
+pub(super) fn forget(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let counts = in_each_shard(server, session, |server, session| {
+        let (shard, global) = session.shard_mut(server);
+        shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
+        let was_member = shard.site.forget(&text(args[0])).map_err(|error| format!("ERR {error}"))?;
+        shard.request_commit();
+        Ok(usize::from(was_member))
+    });
+    Ok(counts.into_iter().sum::<Result<usize>>()?.into())
 }
 
-/// `WAIT sites timeout`: waits for other sites to receive what this client wrote here, and replies with their number.
-pub(super) fn wait(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
+/// Waits for other sites to receive what this client wrote here, and replies with their number.
+pub(super) fn wait(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let (shard, global) = session.shard_mut(server);
     if shard.site.only_reads() {
-        return session.out.error("ERR WAIT cannot be used with replica instances.");
+        return Err("ERR WAIT cannot be used with replica instances.".into());
     }
-    let Some(wanted) = integer(arguments[0]) else { return session.out.error(NOT_INTEGER) };
-    let millis = match timeout(arguments[1]) {
-        Ok(millis) => millis,
-        Err(problem) => return session.out.error(problem),
-    };
+    let wanted = integer(args[0])?;
+    let millis = timeout(args[1])?;
     shard.commit(global);
     // A command that changed nothing has not made a frame.
     let position = session.wrote.min(shard.wal.end());
     session.wait(server, WaitFor::Sites { wanted, position }, millis);
+    Ok(Response::Written)
 }
 
-/// `QUIPU.TOKEN`: replies with a token for all changes that a client can have seen at this site, including its own.
-pub(super) fn token(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
+/// Replies with a token for all changes that a client can have seen at this site, including its own.
+pub(super) fn token(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let (shard, global) = session.shard_mut(server);
     shard.commit(global);
-    let version = wire::encode(&shard.site.store.frontier());
-    session.out.bulk(hex(&version).as_bytes());
+    Ok(hex(&wire::encode(&shard.site.store.frontier())).into())
 }
 
-/// `QUIPU.READ-AFTER token timeout`: waits until this site has all changes of a token.
-pub(super) fn read_after(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let version = bytes_of(arguments[0]).and_then(|bytes| wire::decode(&bytes).ok());
-    let Some(version) = version else {
-        return session.out.error("ERR invalid token: get one with QUIPU.TOKEN");
-    };
-    match timeout(arguments[1]) {
-        Ok(millis) => session.wait(server, WaitFor::Version(version), millis),
-        Err(problem) => session.out.error(problem),
-    }
+/// Waits until this site has all changes of a token.
+pub(super) fn read_after(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let version = bytes_of(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
+    let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
+    session.wait(server, WaitFor::Version(version), timeout(args[1])?);
+    Ok(Response::Written)
 }
 
 /// Decodes hexadecimal digits.
@@ -96,12 +83,7 @@ fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
     pairs.iter().map(|[high, low]| hex_byte(*high, *low)).collect()
 }
 
-fn timeout(text: &[u8]) -> Result<u64, &'static str> {
-    let millis = integer(text).ok_or("ERR timeout is not an integer or out of range")?;
-    u64::try_from(millis).map_err(|_| "ERR timeout is negative")
-}
-
-/// Runs a planned move of a home that was refused with `problem`, if only the WAL prevents it. Returns false for any other command.
+/// Runs a planned move of a home that was refused with `error`, if only the WAL prevents it. Returns false for any other command.
 ///
 /// The move is sent to the other sites without being logged. If this site crashes, its directory's mark makes it learn of the move
 /// before it decides again.
@@ -111,10 +93,10 @@ pub(crate) fn move_home_unlogged(
     session: &mut Session,
     command: &CommandSpec,
     args: &[&[u8]],
-    problem: &str,
+    error: &str,
 ) -> bool {
     let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction.is_open();
-    if !is_move || !problem.starts_with("MISCONF the write-ahead log") {
+    if !is_move || !error.starts_with("MISCONF the write-ahead log") {
         return false;
     }
     if let Some(denial) = server.deny(&session.client, command, args, Occasion::Sent) {
@@ -141,7 +123,7 @@ pub(crate) fn move_home_unlogged(
     match result {
         None => return false,
         Some(Ok(())) => session.out.status("OK"),
-        Some(Err(problem)) => session.out.error(&problem),
+        Some(Err(error)) => session.out.error(&error),
     }
     true
 }

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use quipu_store::Shards::{All, Concat, Only, Previous, Sum};
+use quipu_store::Routing::{All, Only, Previous};
 use quipu_store::flag::{
     ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_SCRIPTS, CONTAINER, DENY_OOM, FAST, Flags,
     KEEPS_CACHING, LOADING, MAY_REPLICATE, NEEDS_CLOCK, NEEDS_DATA, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI,
@@ -15,15 +15,15 @@ use quipu_store::{
 };
 
 use super::{
-    acl, client, cluster, command, config, connection, function, latency, memory, migration, pubsub, replay,
-    script, sites, slow, tracking, transaction,
+    Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory, migration,
+    observe, pubsub, replay, respond, script, sites, tracking, transaction,
 };
 use crate::acl::Catalog;
 use crate::client::session::Session;
 use crate::server::Server;
 
 /// The implementation of a command. The arguments begin after the name of the command or subcommand.
-type Run = fn(&mut Server, &mut Session, &[&[u8]]);
+type Run = fn(&mut Server, &mut Session, &[&[u8]]) -> Result;
 
 static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, COMMANDS.len());
 
@@ -47,16 +47,25 @@ pub(crate) fn find(call: &[&[u8]]) -> Option<&'static Spec> {
     name.and_then(|name| TABLE.subcommand(spec, name)).or(Some(spec))
 }
 
+/// Returns the command with a full name such as `get` or `xgroup|create`.
+pub(crate) fn named(name: &[u8]) -> Option<&'static Spec> {
+    find(&name.splitn(2, |byte| *byte == b'|').collect::<Vec<_>>()).filter(|spec| is(name, spec.name))
+}
+
 /// Runs a checked call of one of the server's commands.
 pub(crate) fn run(spec: &Spec, server: &mut Server, session: &mut Session, call: &[&[u8]]) {
-    TABLE.handler(spec).unwrap_or(no_handler)(server, session, &call[1 + spec.subcommand_args()..]);
+    let handler = TABLE.handler(spec).unwrap_or(no_handler);
+    respond(handler(server, session, &call[1 + spec.subcommand_args()..]), &mut session.out);
 }
 
 /// The handler of containers. [`Spec::check`] refuses all their calls.
-fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) {}
+fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+    Err(SYNTAX.into())
+}
 
-fn help(container: &str, session: &mut Session) {
-    find(&[container.as_bytes()]).inspect(|container| write_help(container, specs(), &mut session.out));
+fn help(container: &str, session: &mut Session) -> Result {
+    write_help(named(container.as_bytes()).ok_or(SYNTAX)?, specs(), &mut session.out);
+    Ok(Response::Written)
 }
 
 // Flags that many commands share.
@@ -81,40 +90,40 @@ const SCRIPTS: &[(Spec, Run)] = &[
     (Spec::container("script").doc("", "The script cache"), no_handler),
     (Spec::new("script|debug", 3, NO_SCRIPT).doc("YES|SYNC|NO", "Accepts only NO"), script::debug),
     (Spec::new("script|exists", -3, NO_SCRIPT).doc("sha1...", "Tests for loaded scripts"), script::exists),
-    (Spec::new("script|flush", -2, NO_SCRIPT).shards(All).doc("[ASYNC|SYNC]", "Forgets all scripts"), script::flush),
-    (Spec::new("script|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a script that has not written"), script::kill),
-    (Spec::new("script|load", 3, NO_SCRIPT | STALE).shards(All).doc("script", "Loads a script for EVALSHA"), script::load),
+    (Spec::new("script|flush", -2, NO_SCRIPT).routing(All).doc("[ASYNC|SYNC]", "Forgets all scripts"), script::flush),
+    (Spec::new("script|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a script that has not written"), script::kill::<false>),
+    (Spec::new("script|load", 3, NO_SCRIPT | STALE).routing(All).doc("script", "Loads a script for EVALSHA"), script::load),
     (Spec::help("script|help"), |_, session, _| help("script", session)),
     (Spec::container("function").doc("", "Function libraries"), no_handler),
-    (Spec::new("function|delete", 3, WRITE | NO_SCRIPT).shards(All).home().doc("library", "Removes a library"), function::delete),
-    (Spec::new("function|dump", 2, NO_SCRIPT).doc("", "Serializes all libraries"), function::dump),
-    (Spec::new("function|flush", -2, WRITE | NO_SCRIPT).shards(All).home().doc("[ASYNC|SYNC]", "Removes all libraries"), function::flush),
-    (Spec::new("function|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a function that has not written"), function::kill),
-    (Spec::new("function|list", -2, NO_SCRIPT).doc("[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries"), function::list),
-    (Spec::new("function|load", -3, WRITE | DENY_OOM | NO_SCRIPT).shards(All).home().doc("[REPLACE] code", "Adds a library"), function::load),
-    (Spec::new("function|restore", -3, WRITE | DENY_OOM | NO_SCRIPT).shards(All).home()
-        .doc("payload [FLUSH|APPEND|REPLACE]", "Loads a FUNCTION DUMP"), function::restore),
-    (Spec::new("function|stats", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Shows the running function"), function::stats),
+    (Spec::new("function|delete", 3, WRITE | NO_SCRIPT).routing(All).home().doc("library", "Removes a library"), |server, session, args| script::function("delete", server, session, args)),
+    (Spec::new("function|dump", 2, NO_SCRIPT).doc("", "Serializes all libraries"), |server, session, args| script::function("dump", server, session, args)),
+    (Spec::new("function|flush", -2, WRITE | NO_SCRIPT).routing(All).home().doc("[ASYNC|SYNC]", "Removes all libraries"), |server, session, args| script::function("flush", server, session, args)),
+    (Spec::new("function|kill", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Stops a function that has not written"), script::kill::<true>),
+    (Spec::new("function|list", -2, NO_SCRIPT).doc("[LIBRARYNAME pattern] [WITHCODE]", "Describes the libraries"), |server, session, args| script::function("list", server, session, args)),
+    (Spec::new("function|load", -3, WRITE | DENY_OOM | NO_SCRIPT).routing(All).home().doc("[REPLACE] code", "Adds a library"), |server, session, args| script::function("load", server, session, args)),
+    (Spec::new("function|restore", -3, WRITE | DENY_OOM | NO_SCRIPT).routing(All).home()
+        .doc("payload [FLUSH|APPEND|REPLACE]", "Loads a FUNCTION DUMP"), |server, session, args| script::function("restore", server, session, args)),
+    (Spec::new("function|stats", 2, NO_SCRIPT | ALLOW_BUSY).doc("", "Shows the running function"), script::function_stats),
     (Spec::help("function|help"), |_, session, _| help("function", session)),
 ];
 
 #[rustfmt::skip]
 const TRANSACTIONS: &[(Spec, Run)] = &[
     (Spec::new("multi", 1, SESSION | NO_QUEUE).doc("", "Begins to queue commands"), transaction::multi),
-    (Spec::new("exec", 1, CONTROL | SKIP_SLOWLOG | NO_QUEUE | UNMONITORED | RUNS_QUEUE | NEEDS_CLOCK).shards(Previous)
+    (Spec::new("exec", 1, CONTROL | SKIP_SLOWLOG | NO_QUEUE | UNMONITORED | RUNS_QUEUE | NEEDS_CLOCK).routing(Previous)
         .doc("", "Runs the queued commands"), transaction::exec),
-    (Spec::new("discard", 1, SESSION | NO_QUEUE).shards(Previous).doc("", "Drops the queued commands"), transaction::discard),
+    (Spec::new("discard", 1, SESSION | NO_QUEUE).routing(Previous).doc("", "Drops the queued commands"), transaction::discard),
     (Spec::new("watch", -2, SESSION | NO_QUEUE).keys(1, -1, 1, INSPECTS).doc("key...", "Makes EXEC fail if keys change"), transaction::watch),
-    (Spec::new("unwatch", 1, SESSION).shards(Previous).doc("", "Cancels WATCH"), transaction::unwatch),
+    (Spec::new("unwatch", 1, SESSION).routing(Previous).doc("", "Cancels WATCH"), transaction::unwatch),
 ];
 
 #[rustfmt::skip]
 const PUB_SUB: &[(Spec, Run)] = &[
-    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::All).doc("channel...", "Joins channels"), pubsub::subscribe),
-    (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), pubsub::unsubscribe),
+    (Spec::new("subscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::All).doc("channel...", "Joins channels"), pubsub::subscribe::<false>),
+    (Spec::new("unsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[channel]...", "Leaves channels"), pubsub::unsubscribe::<false>),
     (Spec::new("psubscribe", -2, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).channels(Channels::Patterns)
-        .doc("pattern...", "Joins channels by pattern"), pubsub::psubscribe),
-    (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), pubsub::punsubscribe),
+        .doc("pattern...", "Joins channels by pattern"), pubsub::subscribe::<true>),
+    (Spec::new("punsubscribe", -1, PUBSUB | CONTROL | ALLOW_SUBSCRIBED | NO_REPLY).doc("[pattern]...", "Leaves patterns"), pubsub::unsubscribe::<true>),
     (Spec::new("publish", 3, PUBSUB | ANY_STATE | FAST | MAY_REPLICATE).channels(Channels::First)
         .doc("channel message", "Sends a message to all sites"), pubsub::publish),
     (Spec::container("pubsub").doc("", "The state of Pub/Sub"), no_handler),
@@ -135,7 +144,7 @@ const CONNECTIONS: &[(Spec, Run)] = &[
     (Spec::new("quit", -1, SESSION | NO_AUTH | NO_QUEUE | ALLOW_SUBSCRIBED).doc("", "Disconnects"), connection::quit),
     (Spec::new("readonly", 1, ANY_STATE | FAST).doc("", "Reads at this site, not at the home"), connection::readonly),
     (Spec::new("readwrite", 1, ANY_STATE | FAST).doc("", "Cancels READONLY"), connection::readwrite),
-    (Spec::new("wait", 3, NO_SCRIPT).shards(Previous).doc("sites ms", "Waits until other sites have the writes"), sites::wait),
+    (Spec::new("wait", 3, NO_SCRIPT).routing(Previous).doc("sites ms", "Waits until other sites have the writes"), sites::wait),
     (Spec::container("client").doc("", "Connections"), no_handler),
     (Spec::new("client|caching", 3, CLIENT).doc("YES|NO", "Switches tracking for the next command"), tracking::caching),
     (Spec::new("client|getname", 2, CLIENT).doc("", "Reads the name"), client::getname),
@@ -163,41 +172,41 @@ const CONNECTIONS: &[(Spec, Run)] = &[
 const SERVER: &[(Spec, Run)] = &[
     (Spec::container("acl").doc("", "Users and permissions"), no_handler),
     (Spec::new("acl|cat", -2, CONTROL).doc("[category]", "Lists categories or their commands"), acl::cat),
-    (Spec::new("acl|deluser", -3, OPERATOR | CONTROL).shards(All).doc("user...", "Removes users"), acl::deluser),
+    (Spec::new("acl|deluser", -3, OPERATOR | CONTROL).routing(All).doc("user...", "Removes users"), acl::deluser),
     (Spec::new("acl|dryrun", -4, OPERATOR | CONTROL).doc("user command [arg]...", "Tests a permission"), acl::dryrun),
     (Spec::new("acl|genpass", -2, CONTROL).doc("[bits]", "Makes a random password"), acl::genpass),
     (Spec::new("acl|getuser", 3, OPERATOR | CONTROL).doc("user", "Describes a user"), acl::getuser),
     (Spec::new("acl|list", 2, OPERATOR | CONTROL).doc("", "Lists all rules"), acl::list),
-    (Spec::new("acl|load", 2, OPERATOR | CONTROL).shards(All).doc("", "Reads the ACL file"), acl::load),
+    (Spec::new("acl|load", 2, OPERATOR | CONTROL).routing(All).doc("", "Reads the ACL file"), acl::load),
     (Spec::new("acl|log", -2, OPERATOR | CONTROL).doc("[count|RESET]", "Lists recent denials"), acl::log),
     (Spec::new("acl|save", 2, OPERATOR | CONTROL).doc("", "Writes the ACL file"), acl::save),
-    (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).shards(All).secrets_after(1, "setuser").doc("user [rule]...", "Adds or changes a user"), acl::setuser),
+    (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).routing(All).secrets_after(1, "setuser").doc("user [rule]...", "Adds or changes a user"), acl::setuser),
     (Spec::new("acl|users", 2, OPERATOR | CONTROL).doc("", "Lists the users"), acl::users),
     (Spec::new("acl|whoami", 2, CONTROL).doc("", "Names this client's user"), acl::whoami),
     (Spec::help("acl|help"), |_, session, _| help("acl", session)),
-    (Spec::new("command", -1, ANY_STATE | CONTAINER).also_in(&["connection"]).doc("", "Describes all commands"), command::all),
+    (Spec::new("command", -1, ANY_STATE | CONTAINER).also_in(&["connection"]).doc("", "Describes all commands"), command::info),
     (Spec::new("command|count", 2, ANY_STATE).also_in(&["connection"]).doc("", "Counts the commands"), command::count),
     (Spec::new("command|docs", -2, ANY_STATE).also_in(&["connection"]).doc("[name]...", "Documents commands"), command::docs),
-    (Spec::new("command|getkeys", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "Finds the keys of a call"), command::getkeys),
-    (Spec::new("command|getkeysandflags", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "GETKEYS with each key's access"), command::getkeysandflags),
+    (Spec::new("command|getkeys", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "Finds the keys of a call"), command::getkeys::<false>),
+    (Spec::new("command|getkeysandflags", -3, ANY_STATE).also_in(&["connection"]).doc("command [arg]...", "GETKEYS with each key's access"), command::getkeys::<true>),
     (Spec::new("command|info", -2, ANY_STATE).also_in(&["connection"]).doc("[name]...", "Describes commands"), command::info),
     (Spec::new("command|list", -2, ANY_STATE).also_in(&["connection"])
         .doc("[FILTERBY (MODULE name | ACLCAT category | PATTERN pattern)]", "Names commands"), command::list),
     (Spec::help("command|help").also_in(&["connection"]), |_, session, _| help("command", session)),
     (Spec::container("config").doc("", "Settings"), no_handler),
     (Spec::new("config|get", -3, OPERATOR | CONTROL).doc("pattern...", "Reads settings"), config::get),
-    (Spec::new("config|resetstat", 2, OPERATOR | CONTROL).shards(All).doc("", "Resets the metrics"), config::resetstat),
+    (Spec::new("config|resetstat", 2, OPERATOR | CONTROL).routing(All).doc("", "Resets the metrics"), config::resetstat),
     (Spec::new("config|rewrite", 2, OPERATOR | CONTROL).doc("", "Saves the settings"), config::rewrite),
-    (Spec::new("config|set", -4, OPERATOR | CONTROL).shards(All).doc("(name value)...", "Changes settings"), config::set),
+    (Spec::new("config|set", -4, OPERATOR | CONTROL).routing(All).doc("(name value)...", "Changes settings"), config::set),
     (Spec::help("config|help"), |_, session, _| help("config", session)),
     (Spec::new("info", -1, ANY_STATE).also_in(&["dangerous"]).doc("[section]...", "Shows state and metrics"), connection::info),
     (Spec::container("latency").doc("", "The latency monitor"), no_handler),
-    (Spec::new("latency|doctor", 2, ADMIN | CONTROL).doc("", "Explains slow events"), latency::doctor),
-    (Spec::new("latency|graph", 3, ADMIN | CONTROL).doc("event", "Plots an event"), latency::graph),
-    (Spec::new("latency|histogram", -2, ADMIN | CONTROL).doc("[command]...", "Shows durations of commands"), latency::histogram),
-    (Spec::new("latency|history", 3, ADMIN | CONTROL).doc("event", "Lists an event's samples"), latency::history),
-    (Spec::new("latency|latest", 2, ADMIN | CONTROL).doc("", "Lists the newest samples"), latency::latest),
-    (Spec::new("latency|reset", -2, ADMIN | CONTROL).doc("[event]...", "Drops samples"), latency::reset),
+    (Spec::new("latency|doctor", 2, ADMIN | CONTROL).doc("", "Explains slow events"), observe::doctor),
+    (Spec::new("latency|graph", 3, ADMIN | CONTROL).doc("event", "Plots an event"), observe::graph),
+    (Spec::new("latency|histogram", -2, ADMIN | CONTROL).doc("[command]...", "Shows durations of commands"), observe::histogram),
+    (Spec::new("latency|history", 3, ADMIN | CONTROL).doc("event", "Lists an event's samples"), observe::history),
+    (Spec::new("latency|latest", 2, ADMIN | CONTROL).doc("", "Lists the newest samples"), observe::latest),
+    (Spec::new("latency|reset", -2, ADMIN | CONTROL).doc("[event]...", "Drops samples"), observe::reset),
     (Spec::help("latency|help"), |_, session, _| help("latency", session)),
     (Spec::new("memory|doctor", 2, 0).doc("", "Explains memory use"), memory::doctor),
     (Spec::new("memory|malloc-stats", 2, 0).doc("", "Describes the allocator"), memory::malloc_stats),
@@ -207,23 +216,23 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("role", 1, CONTROL | FAST).also_in(&["admin", "dangerous"]).doc("", "Shows whether a Redis is followed"), migration::role),
     (Spec::new("time", 1, ANY_STATE | FAST | NEEDS_CLOCK).doc("", "Reads the clock"), connection::time),
     (Spec::container("slowlog").doc("", "Slow commands"), no_handler),
-    (Spec::new("slowlog|get", -2, OPERATOR | ANY_STATE).doc("[count]", "Lists slow commands"), slow::get),
-    (Spec::new("slowlog|len", 2, OPERATOR | ANY_STATE).doc("", "Counts slow commands"), slow::len),
-    (Spec::new("slowlog|reset", 2, OPERATOR | ANY_STATE).doc("", "Forgets slow commands"), slow::reset),
+    (Spec::new("slowlog|get", -2, OPERATOR | ANY_STATE).doc("[count]", "Lists slow commands"), observe::slowlog_get),
+    (Spec::new("slowlog|len", 2, OPERATOR | ANY_STATE).doc("", "Counts slow commands"), observe::slowlog_len),
+    (Spec::new("slowlog|reset", 2, OPERATOR | ANY_STATE).doc("", "Forgets slow commands"), observe::slowlog_reset),
     (Spec::help("slowlog|help"), |_, session, _| help("slowlog", session)),
-    (Spec::new("monitor", 1, OPERATOR | CONTROL | NO_REPLY).doc("", "Streams all commands"), slow::monitor),
+    (Spec::new("monitor", 1, OPERATOR | CONTROL | NO_REPLY).doc("", "Streams all commands"), observe::monitor),
     (Spec::new("shutdown", -1, OPERATOR | CONTROL | NO_MULTI | ALLOW_BUSY).doc("[NOSAVE|SAVE] [NOW] [FORCE]", "Stops the server"), connection::shutdown),
-    (Spec::new("save", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).shards(Only).doc("", "Writes an RDB file"), migration::save),
-    (Spec::new("bgsave", -1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).shards(All).doc("[SCHEDULE]", "SAVE without waiting"), migration::bgsave),
+    (Spec::new("save", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).routing(Only).doc("", "Writes an RDB file"), migration::save),
+    (Spec::new("bgsave", -1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).routing(All).doc("[SCHEDULE]", "SAVE without waiting"), migration::bgsave),
     (Spec::new("bgrewriteaof", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING).doc("", "Compacts the WAL"), connection::bgrewriteaof),
     (Spec::new("lastsave", 1, ANY_STATE | FAST).also_in(&["admin", "dangerous"]).doc("", "Reads the time of the last SAVE"), migration::lastsave),
-    (Spec::new("sync", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI | NO_REPLY).shards(Only).doc("", "Sends an RDB file"), migration::sync),
+    (Spec::new("sync", 1, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI | NO_REPLY).routing(Only).doc("", "Sends an RDB file"), migration::sync),
     (Spec::new("psync", -3, OPERATOR | NO_SCRIPT | NO_ASYNC_LOADING | NO_MULTI).doc("id offset", "Refused: replicas cannot follow"), migration::psync),
     (Spec::new("replconf", -1, OPERATOR | CONTROL | ALLOW_BUSY).doc("[option value]...", "Configures SYNC"), migration::replconf),
     (Spec::new("replicaof", 3, OPERATOR | NO_SCRIPT | STALE | NO_ASYNC_LOADING).doc("host port | NO ONE", "Follows a Redis"), migration::replicaof),
     (Spec::new("slaveof", 3, OPERATOR | NO_SCRIPT | STALE | NO_ASYNC_LOADING).doc("host port | NO ONE", "Old name of REPLICAOF"), migration::replicaof),
     (Spec::container("module").doc("", "Modules"), no_handler),
-    (Spec::new("module|list", 2, ADMIN | NO_SCRIPT).doc("", "Always empty"), latency::modules),
+    (Spec::new("module|list", 2, ADMIN | NO_SCRIPT).doc("", "Always empty"), |_, _, _| Ok(Response::Array(Vec::new()))),
     (Spec::help("module|help"), |_, session, _| help("module", session)),
 ];
 
@@ -261,10 +270,10 @@ const CLUSTER: &[(Spec, Run)] = &[
 
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Run)] = &[
-    (Spec::new("quipu.token", 1, ANY_STATE).shards(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), sites::token),
-    (Spec::new("quipu.read-after", 3, ANY_STATE).shards(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), sites::read_after),
-    (Spec::new("quipu.members", 1, ANY_STATE).shards(Concat).doc("", "Lists the sites"), sites::members),
-    (Spec::new("quipu.forget", 2, ANY_STATE).shards(Sum).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), sites::forget),
+    (Spec::new("quipu.token", 1, ANY_STATE).routing(Only).also_in(&["connection"]).doc("", "Makes a token for the writes so far"), sites::token),
+    (Spec::new("quipu.read-after", 3, ANY_STATE).routing(Only).also_in(&["connection"]).doc("token milliseconds", "Waits for the writes of a token"), sites::read_after),
+    (Spec::new("quipu.members", 1, ANY_STATE).doc("", "Lists the sites"), sites::members),
+    (Spec::new("quipu.forget", 2, ANY_STATE).also_in(&["admin", "dangerous"]).doc("site", "Removes a site"), sites::forget),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), replay::replay),
     (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(Channels::First).also_in(&["fast"])
         .doc("", "Passes a message between ranges"), pubsub::relay),

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_store::Output;
-
-use super::{NOT_INTEGER, SYNTAX, integer, is};
+use super::{OK, Response, Result, SYNTAX, integer, is, map, text};
 use crate::client::session::Session;
 use crate::pubsub::tracking::{Scope, TrackingMode, redirect};
 use crate::server::Server;
@@ -12,25 +10,15 @@ use crate::server::Server;
 const OTHER_SCOPE: &str =
     "before disabling tracking for this client, and then re-enabling it with a different mode.";
 
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
-pub(super) fn tracking(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let client = &session.client;
-    let result = TrackingOptions::parse(server, &arguments[1..]).and_then(|options| match arguments[0] {
-        arg if is(arg, "on") => {
-            let mode = options.mode(server.global.tracking.mode(client.id))?;
-            server.set_tracking(client, Some(mode));
-            Ok(())
-        }
-        arg if is(arg, "off") => {
-            server.set_tracking(client, None);
-            Ok(())
-        }
-        _ => Err(SYNTAX.to_owned()),
-    });
-    match result {
-        Ok(()) => session.out.status("OK"),
-        Err(problem) => session.out.error(&problem),
-    }
+pub(super) fn tracking(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let options = TrackingOptions::parse(server, &args[1..])?;
+    let mode = match args[0] {
+        arg if is(arg, "on") => Some(options.mode(server.global.tracking.mode(session.client.id))?),
+        arg if is(arg, "off") => None,
+        _ => return Err(SYNTAX.into()),
+    };
+    server.set_tracking(&session.client, mode);
+    OK
 }
 
 #[derive(Default)]
@@ -45,16 +33,17 @@ struct TrackingOptions {
 }
 
 impl TrackingOptions {
-    fn parse(server: &Server, mut args: &[&[u8]]) -> Result<Self, String> {
+    fn parse(server: &Server, mut args: &[&[u8]]) -> Result<Self> {
         let mut options = Self::default();
         while let Some((option, rest)) = args.split_first() {
             args = match (rest, option) {
                 ([id, rest @ ..], option) if is(option, "redirect") => {
                     if options.redirect.is_some() {
-                        return Err("ERR A client can only redirect to a single other client".to_owned());
+                        return Err("ERR A client can only redirect to a single other client".into());
                     }
-                    let id = integer(id).ok_or(NOT_INTEGER)?;
-                    let client = u64::try_from(id).ok().filter(|id| server.global.clients.get(*id).is_some());
+                    let client = u64::try_from(integer(id)?)
+                        .ok()
+                        .filter(|id| server.global.clients.get(*id).is_some());
                     options.redirect =
                         Some(client.ok_or("ERR The client ID you want redirect to does not exist")?);
                     rest
@@ -69,7 +58,7 @@ impl TrackingOptions {
                         () if is(option, "optin") => &mut options.opts_in,
                         () if is(option, "optout") => &mut options.opts_out,
                         () if is(option, "noloop") => &mut options.skips_own,
-                        () => return Err(SYNTAX.to_owned()),
+                        () => return Err(SYNTAX.into()),
                     };
                     *flag = true;
                     rest
@@ -80,19 +69,19 @@ impl TrackingOptions {
     }
 
     /// Returns the new mode of a client. `old` is the one until now.
-    fn mode(self, old: Option<&TrackingMode>) -> Result<TrackingMode, String> {
+    fn mode(self, old: Option<&TrackingMode>) -> Result<TrackingMode> {
         let old = old.map(|old| &old.scope);
         if !self.broadcasts && !self.prefixes.is_empty() {
-            return Err("ERR PREFIX option requires BCAST mode to be enabled".to_owned());
+            return Err("ERR PREFIX option requires BCAST mode to be enabled".into());
         }
         if old.is_some_and(|old| old.has_prefixes() != self.broadcasts) {
-            return Err(format!("ERR You can't switch BCAST mode on/off {OTHER_SCOPE}"));
+            return Err(format!("ERR You can't switch BCAST mode on/off {OTHER_SCOPE}").into());
         }
         let scope = match (self.broadcasts, self.opts_in, self.opts_out) {
             (true, false, false) => Scope::Prefixes(joined(old, self.prefixes)?),
-            (true, ..) => return Err("ERR OPTIN and OPTOUT are not compatible with BCAST".to_owned()),
+            (true, ..) => return Err("ERR OPTIN and OPTOUT are not compatible with BCAST".into()),
             (_, true, true) => {
-                return Err("ERR You can't specify both OPTIN mode and OPTOUT mode".to_owned());
+                return Err("ERR You can't specify both OPTIN mode and OPTOUT mode".into());
             }
             (_, true, _) => Scope::OptIn,
             (_, _, true) => Scope::OptOut,
@@ -100,7 +89,7 @@ impl TrackingOptions {
         };
         if matches!((old, &scope), (Some(Scope::OptIn), Scope::OptOut) | (Some(Scope::OptOut), Scope::OptIn))
         {
-            return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {OTHER_SCOPE}"));
+            return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {OTHER_SCOPE}").into());
         }
         Ok(TrackingMode {
             scope,
@@ -112,7 +101,7 @@ impl TrackingOptions {
 }
 
 /// Adds prefixes to those that a client follows. None may be the beginning of another one.
-fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>, String> {
+fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
     let mut all = match old {
         Some(Scope::Prefixes(prefixes)) => prefixes.clone(),
         _ => BTreeSet::new(),
@@ -121,7 +110,6 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>, S
         all.insert(Vec::new());
     }
     let overlap = |one: &[u8], other: &[u8]| one.starts_with(other) || other.starts_with(one);
-    let text = |prefix: &[u8]| String::from_utf8_lossy(prefix).into_owned();
     for (at, prefix) in new.iter().enumerate() {
         let known = all.iter().map(|other| (other, "an existing"));
         let given = new[at + 1..].iter().map(|other| (other, "another provided"));
@@ -130,43 +118,40 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>, S
                 "ERR Prefix '{}' overlaps with {which} prefix '{}'. Prefixes for a single client must not overlap.",
                 text(prefix),
                 text(other)
-            ));
+            ).into());
         }
     }
     all.extend(new);
     Ok(all)
 }
 
-/// `CLIENT CACHING YES|NO`: whether the client keeps what the next command reads.
-pub(super) fn caching(server: &mut Server, session: &mut Session, arguments: &[&[u8]]) {
-    let Some(mode) = server.global.tracking.mode(session.client.id) else {
-        return session.out.error(
-            "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
-        );
+/// Says whether the client keeps what the next command reads.
+pub(super) fn caching(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+    let mode = server.global.tracking.mode(session.client.id).ok_or(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
+    )?;
+    let (scope, answer, option) = match args[0] {
+        arg if is(arg, "yes") => (Scope::OptIn, "YES", "OPTIN"),
+        arg if is(arg, "no") => (Scope::OptOut, "NO", "OPTOUT"),
+        _ => return Err(SYNTAX.into()),
     };
-    let (wanted, problem) = match arguments[0] {
-        arg if is(arg, "yes") => {
-            (Scope::OptIn, "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
-        }
-        arg if is(arg, "no") => {
-            (Scope::OptOut, "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
-        }
-        _ => return session.out.error(SYNTAX),
-    };
-    if mode.scope != wanted {
-        return session.out.error(problem);
+    if mode.scope != scope {
+        return Err(format!(
+            "ERR CLIENT CACHING {answer} is only valid when tracking is enabled in {option} mode."
+        )
+        .into());
     }
     server.global.tracking.set_choice(session.client.id, true);
-    session.out.status("OK");
+    OK
 }
 
 /// Replies with the client that receives the messages, with 0 if it is this one, or -1 without tracking.
-pub(super) fn getredir(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    session.out.integer(redirect(server.global.tracking.mode(session.client.id)));
+pub(super) fn getredir(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    Ok(redirect(server.global.tracking.mode(session.client.id)).into())
 }
 
-pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8]]) {
-    let (out, mode) = (&mut session.out, server.global.tracking.mode(session.client.id));
+pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
+    let mode = server.global.tracking.mode(session.client.id);
     let mut flags = vec![if mode.is_some() { "on" } else { "off" }];
     let mut prefixes = Vec::new();
     if let Some(mode) = mode {
@@ -176,7 +161,7 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
             Scope::OptOut => flags.push("optout"),
             Scope::Prefixes(all) => {
                 flags.push("bcast");
-                prefixes.extend(all);
+                prefixes.extend(all.iter().cloned());
             }
         }
         let choice = if mode.scope == Scope::OptIn { "caching-yes" } else { "caching-no" };
@@ -184,17 +169,7 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
         flags.extend(mode.skips_own.then_some("noloop"));
         flags.extend(mode.is_broken.then_some("broken_redirect"));
     }
-    out.map(3);
-    out.bulk(b"flags");
-    out.set(flags.len());
-    for flag in flags {
-        out.bulk(flag.as_bytes());
-    }
-    out.bulk(b"redirect");
-    out.integer(redirect(mode));
-    out.bulk(b"prefixes");
-    out.array(prefixes.len());
-    for prefix in prefixes {
-        out.bulk(prefix);
-    }
+    Ok(
+        map!("flags" => Response::set(flags), "redirect" => redirect(mode), "prefixes" => Response::array(prefixes)),
+    )
 }

@@ -1,57 +1,44 @@
 //! `COMMAND DOCS`. `redis-cli` builds its help and hints from the reply, so each usage is parsed into a tree of arguments.
 
-use quipu_store::{CommandSpec, Output, flag};
+use quipu_store::{CommandSpec, flag};
 
-use super::write_texts;
+use crate::client::commands::{Response, map};
 
 /// The names by which a usage refers to keys.
 const KEYS: [&str; 3] = ["key", "source", "destination"];
 
-/// Writes a map from the names of commands to their documentation.
-pub(super) fn write(specs: &[&CommandSpec], out: &mut dyn Output) {
-    out.map(specs.len());
-    for spec in specs {
-        let is_container = spec.has(flag::CONTAINER);
-        out.bulk(spec.name.as_bytes());
-        out.map(2 + usize::from(is_container || !spec.usage.is_empty()));
-        write_texts(&["summary", spec.summary, "group", spec.group.name], out);
-        if is_container {
-            out.bulk(b"subcommands");
-            write(&super::subcommands(spec), out);
-        } else if !spec.usage.is_empty() {
+/// Returns a map from the names of commands to their documentation.
+pub(super) fn document(specs: Vec<&'static CommandSpec>) -> Response {
+    Response::map(specs.into_iter().map(|spec| {
+        let details = if spec.has(flag::CONTAINER) {
+            Some(("subcommands", document(super::subcommands(spec).collect())))
+        } else {
             let all = forms(&mut { spec.usage });
             let is_list = all.kind == "block" && !all.is_optional && !all.is_repeated;
-            write_arguments(&if is_list { all.parts } else { vec![all] }, spec, &mut 0, out);
-        }
-    }
+            let arguments = if is_list { all.parts } else { vec![all] };
+            (!arguments.is_empty()).then(|| ("arguments", describe(&arguments, spec, &mut 0)))
+        };
+        (spec.name, map!("summary" => spec.summary, "group" => spec.group.name).and(details))
+    }))
 }
 
-/// Writes the field `arguments`. `keys` counts the keys among all arguments so far.
-fn write_arguments(arguments: &[Argument], spec: &CommandSpec, keys: &mut usize, out: &mut dyn Output) {
-    out.bulk(b"arguments");
-    out.array(arguments.len());
-    for Argument { name, kind, parts, is_optional, is_repeated } in arguments {
-        let last_spec =
-            spec.key_specs().count().checked_sub(1).filter(|_| *kind == "string" && KEYS.contains(name));
+/// Describes arguments of a command. `keys` counts the keys among all arguments so far.
+fn describe(arguments: &[Argument], spec: &CommandSpec, keys: &mut usize) -> Response {
+    Response::array(arguments.iter().map(|&Argument { name, kind, ref parts, is_optional, is_repeated }| {
+        let (kind, details) = match (kind, spec.key_specs().count().checked_sub(1)) {
+            ("string", Some(last)) if KEYS.contains(&name) => {
+                let index = if *keys > 0 && name == "destination" { last } else { last.min(*keys) };
+                *keys += 1;
+                ("key", Some(("key_spec_index", index.into())))
+            }
+            ("string", _) => (kind, None),
+            ("pure-token", _) => (kind, Some(("token", name.into()))),
+            _ => (kind, Some(("arguments", describe(parts, spec, keys)))),
+        };
         let flags = [is_optional.then_some("optional"), is_repeated.then_some("multiple")];
-        out.map(3 + usize::from(last_spec.is_some() || *kind != "string"));
-        write_texts(
-            &["name", &name.to_ascii_lowercase(), "type", last_spec.map_or(kind, |_| "key"), "flags"],
-            out,
-        );
-        out.set(flags.iter().flatten().count());
-        flags.iter().flatten().for_each(|flag| out.status(flag));
-        if let Some(last) = last_spec {
-            let index = if *keys > 0 && *name == "destination" { last } else { last.min(*keys) };
-            out.bulk(b"key_spec_index");
-            out.integer(super::length(index));
-            *keys += 1;
-        } else if *kind == "pure-token" {
-            write_texts(&["token", name], out);
-        } else if !parts.is_empty() {
-            write_arguments(parts, spec, keys, out);
-        }
-    }
+        let flags = Response::set(flags.into_iter().flatten().map(Response::status));
+        map!("name" => name.to_ascii_lowercase(), "type" => kind, "flags" => flags).and(details)
+    }))
 }
 
 /// A part of a [usage](CommandSpec::usage).

@@ -1,0 +1,159 @@
+//! The state of a client's transaction. `commands/transaction.rs` runs it.
+
+use quipu_store::{CommandSpec, Store};
+
+use crate::server::shards::Shards;
+
+/// A client's transaction, and the keys that it watches.
+#[derive(Default)]
+pub(super) struct Transaction {
+    stage: TransactionStage,
+    /// True if a command could not be queued.
+    is_broken: bool,
+    watched: Vec<Watched>,
+    /// The range of the watched keys.
+    range: u16,
+    /// The approximate memory of the queued commands, and of the watched keys.
+    queued_bytes: usize,
+    watched_bytes: usize,
+}
+
+/// A queued command with its arguments.
+pub(super) type Queued = (&'static CommandSpec, Vec<Vec<u8>>);
+
+/// The maximum size of the queued commands, in bytes. It is also that of one command.
+const MAX_QUEUED: usize = 1 << 30;
+
+/// The memory that an argument or a watched key takes beside its bytes.
+const OVERHEAD: usize = 48;
+
+#[derive(Default)]
+enum TransactionStage {
+    #[default]
+    None,
+    /// After `MULTI`: the commands so far.
+    Queueing(Vec<Queued>),
+    /// `EXEC` executes the commands.
+    Running,
+}
+
+struct Watched {
+    key: Vec<u8>,
+    /// The number of changes of the key when the watch began.
+    changes: u64,
+    was_there: bool,
+}
+
+impl Transaction {
+    /// Begins to queue commands.
+    pub(super) fn open(&mut self) {
+        self.stage = TransactionStage::Queueing(Vec::new());
+    }
+
+    /// Stops queueing, and returns the commands. Fails with the error reply if one could not be queued.
+    pub(super) fn take_queue(&mut self) -> Result<Vec<Queued>, &'static str> {
+        match std::mem::take(&mut self.stage) {
+            TransactionStage::Queueing(queue) if !self.is_broken => Ok(queue),
+            _ => Err("EXECABORT Transaction discarded because of previous errors."),
+        }
+    }
+
+    /// Notes that the commands run now. The watched keys no longer matter.
+    pub(super) fn start(&mut self, shards: &mut Shards) {
+        self.unwatch(shards);
+        self.stage = TransactionStage::Running;
+    }
+
+    /// Returns true between `MULTI` and `EXEC`.
+    pub(super) const fn is_open(&self) -> bool {
+        matches!(self.stage, TransactionStage::Queueing(_))
+    }
+
+    pub(super) const fn is_running(&self) -> bool {
+        matches!(self.stage, TransactionStage::Running)
+    }
+
+    /// Returns the number of queued commands, if a transaction is open.
+    pub(super) fn queued(&self) -> Option<usize> {
+        self.is_open().then(|| self.commands().len())
+    }
+
+    /// Returns the queued commands.
+    pub(super) fn commands(&self) -> std::slice::Iter<'_, Queued> {
+        if let TransactionStage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
+    }
+
+    /// Makes `EXEC` fail, if a transaction is open.
+    pub(super) const fn abort_at_exec(&mut self) {
+        self.is_broken = self.is_open();
+    }
+
+    /// Returns true if a queued command can change something.
+    pub(super) fn may_write(&self) -> bool {
+        self.commands().any(|(command, _)| command.writes)
+    }
+
+    /// Adds a command to the queue, or returns the error reply.
+    pub(super) fn push(&mut self, command: &'static CommandSpec, args: &[&[u8]]) -> Result<(), &'static str> {
+        let TransactionStage::Queueing(queue) = &mut self.stage else { return Ok(()) };
+        if !queue.is_empty() && command.begins_batch(&args[1..]) {
+            return Err("ERR QUIPU.FROM must be the first command of its transaction");
+        }
+        let bytes = self.queued_bytes + args.iter().map(|arg| OVERHEAD + arg.len()).sum::<usize>();
+        if bytes > MAX_QUEUED {
+            return Err("ERR the commands of this transaction exceed 1 GB");
+        }
+        self.queued_bytes = bytes;
+        queue.push((command, args.iter().map(|arg| arg.to_vec()).collect()));
+        Ok(())
+    }
+
+    /// Returns the approximate memory of the transaction.
+    pub(super) const fn bytes(&self) -> usize {
+        self.queued_bytes + self.watched_bytes
+    }
+
+    /// Returns the stored names of the watched keys.
+    pub(super) fn watched(&self) -> impl Iterator<Item = &[u8]> {
+        self.watched.iter().map(|watched| &watched.key[..])
+    }
+
+    /// Drops the queue and the watched keys.
+    pub(super) fn end(&mut self, shards: &mut Shards) {
+        self.unwatch(shards);
+        *self = Self::default();
+    }
+
+    pub(super) fn unwatch(&mut self, shards: &mut Shards) {
+        if let Some(shard) = shards.get_mut(self.range) {
+            self.watched.iter().for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
+        }
+        self.watched.clear();
+        self.watched_bytes = 0;
+    }
+
+    /// Watches a key of the shard of a range. The key has its stored name.
+    pub(super) fn watch(&mut self, range: u16, store: &mut Store, key: Vec<u8>) {
+        self.range = range;
+        if self.watched.iter().all(|watched| watched.key != key) {
+            self.watched_bytes += 2 * (OVERHEAD + key.len());
+            self.watched.push(Watched {
+                changes: store.watches.watch(&key),
+                was_there: store.has(&key),
+                key,
+            });
+        }
+    }
+
+    /// Returns true if keys of another range are watched.
+    pub(super) const fn watches_beside(&self, range: u16) -> bool {
+        !self.watched.is_empty() && self.range != range
+    }
+
+    /// Returns true if a watched key was changed or has expired.
+    pub(super) fn has_changed_key(&self, store: &Store) -> bool {
+        self.watched.iter().any(|Watched { key, changes, was_there }| {
+            store.watches.changes_of(key) != *changes || *was_there && !store.has(key)
+        })
+    }
+}
