@@ -19,10 +19,8 @@ pub struct Wanted(What);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum What {
-    /// An element of a list.
-    Element,
-    /// A member of a sorted set.
-    Member,
+    /// An element of a list or a sorted set.
+    Element(Kind),
     /// Entries after a place in a stream.
     Entries(Arrival),
     /// An entry for the consumer group with this name.
@@ -49,8 +47,8 @@ impl Wanted {
                     .filter_map(|(name, id)| Some((place_after(store, &name, id).ok()?, name)));
                 return places.map(|(place, name)| (name, Self(What::Entries(place)))).collect();
             }
-            _ if command.blocking == Some(Blocking::SortedSet) => What::Member,
-            _ => What::Element,
+            _ if command.blocking == Some(Blocking::SortedSet) => What::Element(Kind::SortedSet),
+            _ => What::Element(Kind::List),
         };
         let names = command.sources(args).map(|at| database.name_of(args[at]).into_owned());
         names.map(|name| (name, Self(what.clone()))).collect()
@@ -59,15 +57,12 @@ impl Wanted {
     /// Returns true if a key has what a client waits for. The key has its stored name.
     pub fn is_offered(&self, store: &Store, name: &[u8]) -> bool {
         match &self.0 {
-            // If the group has gone, the command fails.
-            What::Undelivered(group) => match find_group(store, name, group, "") {
-                Ok((stream, group)) => stream.undelivered(group).next().is_some(),
-                // The client must not wait for ever.
-                Err(_) => true,
-            },
+            // If the group has gone, the command fails. The client must not wait for ever.
+            What::Undelivered(group) => find_group(store, name, group, "")
+                .ok()
+                .is_none_or(|(stream, group)| stream.undelivered(group).next().is_some()),
             What::Units(count) => can_take_stock(store, name, *count),
-            What::Element => store.get(name).and_then(Content::kind) == Some(Kind::List),
-            What::Member => store.get(name).and_then(Content::kind) == Some(Kind::SortedSet),
+            What::Element(kind) => store.get(name).and_then(Content::kind) == Some(*kind),
             What::Entries(place) => {
                 matches!(store.part::<Stream>(name), Ok(Some(stream)) if stream.arrived_after(*place).next().is_some())
             }

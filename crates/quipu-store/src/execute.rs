@@ -20,7 +20,7 @@ pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut 
 }
 
 /// Executes a command that [`CommandSpec::find`] returned. A script runs to its end.
-#[inline]
+
 pub fn run(
     store: &mut Store,
     database: Database,
@@ -28,20 +28,9 @@ pub fn run(
     args: &[&[u8]],
     out: &mut dyn Output,
 ) {
-    if command.is_script() && command.takes(args.len() + 1) {
-        run_script(store, database, command, args, out);
-    } else {
-        command.call(store, database, args, out);
+    if !command.is_script() || !command.takes(args.len() + 1) {
+        return command.call(store, database, args, out);
     }
-}
-
-fn run_script(
-    store: &mut Store,
-    database: Database,
-    command: &CommandSpec,
-    args: &[&[u8]],
-    out: &mut dyn Output,
-) {
     match Script::begin(store, command, args) {
         Ok(mut script) => while !script.run(&mut DirectCaller::new(store, database), out) {},
         Err(error) => out.error(&error),

@@ -6,7 +6,7 @@ use crate::{Database, FORMAT, Receipt, Replies, Reply, Store, execute};
 
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), 7);
+    let mut store = Store::new(id(name, incarnation), 7);
     store.write_format(FORMAT);
     store
 }
@@ -30,10 +30,23 @@ pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
 
 /// Returns an empty store that writes the oldest format.
 pub(crate) fn old_store(name: &str) -> Store {
-    Store::new(ReplicaId::new(NodeName::new(name), 1), 7)
+    Store::new(id(name, 1), 7)
 }
 
 /// Passes the new frames of one store to another, and returns the receipts.
 pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
     from.take_frames().map(|frame| to.receive(&frame.bytes).unwrap()).collect()
+}
+
+/// Returns a new incarnation with the content of a store.
+pub(crate) fn restored(store: &Store, name: &str, incarnation: u64) -> Store {
+    let mut new = Store::restore(id(name, incarnation), 7, &store.snapshot_head()).unwrap();
+    for chunk in store.chunks(1000) {
+        new.add_chunk(&chunk).unwrap();
+    }
+    new
+}
+
+pub(crate) fn id(name: &str, incarnation: u64) -> ReplicaId {
+    ReplicaId::new(NodeName::new(name), incarnation)
 }

@@ -18,8 +18,8 @@ use std::ops::Range;
 use super::expiries::NEVER;
 use super::object::{Image, MoreImage, Object, chunk_of};
 use crate::causal::{Incarnation, Incarnations};
-use crate::collections::{Container, Slab};
 use crate::collections::block::COPIED;
+use crate::collections::{Container, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::tally::Packed;
 use crate::types::string::{Increments, Scalar, Shown, Text};
@@ -103,11 +103,11 @@ impl Contents {
     /// Returns the content of an entry of the table.
     #[inline]
     pub(crate) fn get<'a>(&'a self, short: &'a Short) -> Option<Content<'a>> {
-        let (form, cell) = match short {
+        let (storage, cell) = match short {
             Short::Here(tally) => return Some(Content::Tallies(std::slice::from_ref(tally))),
-            Short::Elsewhere(form, cell) => (form, u32::from_le_bytes(*cell)),
+            Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
         };
-        Some(match form {
+        Some(match storage {
             Storage::Two => Content::Tallies(self.two.get(cell)?.as_ref()?),
             Storage::Three => Content::Tallies(self.three.get(cell)?.as_ref()?),
             Storage::Four => Content::Tallies(self.four.get(cell)?.as_ref()?),
@@ -125,50 +125,40 @@ impl Contents {
     pub(crate) fn tallies_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [Packed]> {
         match short {
             Short::Here(tally) => Some(std::slice::from_mut(tally)),
-            Short::Elsewhere(form, cell) => {
+            Short::Elsewhere(storage, cell) => {
                 let cell = u32::from_le_bytes(*cell);
-                match form {
+                match storage {
                     Storage::Two => self.two.get_mut(cell)?.as_mut().map(<[_; 2]>::as_mut_slice),
                     Storage::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
                     Storage::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
                     Storage::Many => self.many.get_mut(cell)?.as_deref_mut(),
-                    Storage::Hash | Storage::Set | Storage::SortedSet | Storage::List | Storage::Object => {
-                        None
-                    }
+                    _ => None,
                 }
             }
         }
     }
 
     pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
-        match short {
-            Short::Elsewhere(Storage::Object, cell) => {
-                self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
-            }
-            _ => None,
-        }
+        let Short::Elsewhere(Storage::Object, cell) = short else { return None };
+        self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
     }
 
     /// Stores the sums of a counter's writers.
     pub(crate) fn insert_tallies(&mut self, tallies: &[Packed]) -> Short {
-        let (form, cell) = match *tallies {
+        let (storage, cell) = match *tallies {
             [one] => return Short::Here(one),
             [a, b] => (Storage::Two, self.two.insert(Some([a, b]))),
             [a, b, c] => (Storage::Three, self.three.insert(Some([a, b, c]))),
             [a, b, c, d] => (Storage::Four, self.four.insert(Some([a, b, c, d]))),
             _ => (Storage::Many, self.many.insert(Some(tallies.into()))),
         };
-        Short::Elsewhere(form, cell.to_le_bytes())
+        Short::Elsewhere(storage, cell.to_le_bytes())
     }
 
     /// Returns the content of one type, if there is nothing else under its key.
     pub(super) fn part_mut<T: Unboxed>(&mut self, short: Short) -> Option<&mut T> {
-        match short {
-            Short::Elsewhere(storage, cell) if storage == T::STORAGE => {
-                T::slab(self).get_mut(u32::from_le_bytes(cell))
-            }
-            _ => None,
-        }
+        let Short::Elsewhere(storage, cell) = short else { return None };
+        if storage == T::STORAGE { T::slab(self).get_mut(u32::from_le_bytes(cell)) } else { None }
     }
 
     /// Stores the content of one type without an object.
@@ -194,9 +184,9 @@ impl Contents {
 
     /// Frees what an entry of the table refers to.
     pub(crate) fn free(&mut self, short: Short) {
-        if let Short::Elsewhere(form, cell) = short {
+        if let Short::Elsewhere(storage, cell) = short {
             let cell = u32::from_le_bytes(cell);
-            match form {
+            match storage {
                 Storage::Two => _ = self.two.take(cell),
                 Storage::Three => _ = self.three.take(cell),
                 Storage::Four => _ = self.four.take(cell),
@@ -220,9 +210,9 @@ impl Contents {
     /// Takes the content of an entry of the table out as an object.
     #[expect(clippy::unnecessary_box_returns, reason = "most objects are already in a box")]
     pub(crate) fn take(&mut self, short: Short) -> Box<Object> {
-        if let Short::Elsewhere(form, cell) = short {
+        if let Short::Elsewhere(storage, cell) = short {
             let cell = u32::from_le_bytes(cell);
-            match form {
+            match storage {
                 Storage::Object => return self.objects.take(cell).unwrap_or_default(),
                 Storage::Hash => return Object::of_part(self.hashes.take(cell)).into(),
                 Storage::Set => return Object::of_part(self.sets.take(cell)).into(),
@@ -319,10 +309,7 @@ impl<'a> Content<'a> {
 
     #[inline]
     pub(crate) fn expiry(self) -> u64 {
-        match self {
-            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => NEVER,
-            Self::Object(object) => object.expiry(),
-        }
+        self.object().map_or(NEVER, Object::expiry)
     }
 
     /// Reads the memory that most commands on the string, or on one field or member, need. Returns a number that depends on it.
@@ -355,10 +342,7 @@ impl<'a> Content<'a> {
 
     /// Returns the object, if the content is one.
     pub(crate) const fn object(self) -> Option<&'a Object> {
-        match self {
-            Self::Object(object) => Some(object),
-            _ => None,
-        }
+        if let Self::Object(object) = self { Some(object) } else { None }
     }
 
     /// Returns the content as an object.

@@ -186,12 +186,9 @@ impl Keyspace {
         if self.set_tally(increment, author.dot).is_some() {
             return;
         }
-        let at = Target::key(increment.key);
-        self.apply(
-            &Change::Increment { at, total: increment.total.into(), by: increment.by() },
-            author,
-            incarnations,
-        );
+        let total = increment.total.into();
+        let change = Change::Increment { at: Target::key(increment.key), total, by: increment.by() };
+        self.apply(&change, author, incarnations);
     }
 
     /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.
@@ -224,24 +221,19 @@ fn latest<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::{NodeName, ReplicaId};
-
     use super::LATEST;
-    use crate::{Database, Replies, Store, execute};
+    use crate::testing::{old_store, say};
 
     #[test]
     fn removing_counters_in_the_frame_that_increments_them_takes_linear_time() {
         const MANY: usize = 3 * LATEST;
-        let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
-        let call = |store: &mut Store, name: &[u8], key: usize| {
-            execute(store, Database::STORED, &[name, key.to_string().as_bytes()], &mut Replies::default());
-        };
-        (0..MANY).for_each(|key| call(&mut store, b"INCR", key));
+        let mut store = old_store("s");
+        (0..MANY).for_each(|key| _ = say(&mut store, &format!("INCR {key}")));
         let mut searched = 0;
         for key in 0..MANY {
             // A search begins at the latest increments, and those of this key are the oldest.
             searched += store.keys.pending.len();
-            call(&mut store, b"DEL", key);
+            say(&mut store, &format!("DEL {key}"));
         }
         assert!(searched <= 2 * MANY, "{searched} pending increments were looked at for {MANY} counters");
         assert_eq!(store.keys.remembered(), 0);

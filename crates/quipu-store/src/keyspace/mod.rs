@@ -8,7 +8,7 @@
 //!
 //! Imports: `causal`, `collections`, `database`, `frame`, `number`, `ordered`, `types`.
 
-pub(crate) mod content;
+mod content;
 mod expired;
 mod expiries;
 mod ids;

@@ -13,31 +13,29 @@ pub(crate) fn put_content(
     key: Option<&[u8]>,
     incarnations: &Incarnations,
 ) {
-    let begin = |bytes: &mut Vec<u8>, kind| {
-        bytes.push(kind);
-        if let Some(key) = key {
-            put_text(bytes, key);
-        }
-    };
+    let begin = bytes.len();
+    bytes.push(mark::STRING);
+    if let Some(key) = key {
+        put_text(bytes, key);
+    }
     match content.kind() {
         None | Some(Kind::String) => {
-            begin(bytes, mark::STRING);
             put_text(bytes, &content.shown(incarnations).to_bytes().unwrap_or_default());
         }
         Some(Kind::List) => {
             let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));
-            begin(bytes, mark::LIST);
+            bytes[begin] = mark::LIST;
             put_texts(bytes, &list.collect::<Vec<_>>());
         }
         Some(Kind::Set) => {
             let set = content.part::<Members>().into_iter().flat_map(Members::names);
-            begin(bytes, mark::SET);
+            bytes[begin] = mark::SET;
             put_texts(bytes, &set.collect::<Vec<_>>());
         }
         Some(Kind::Hash) => {
             let hash = content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(incarnations));
             let pairs: Vec<_> = hash.collect();
-            begin(bytes, mark::HASH);
+            bytes[begin] = mark::HASH;
             put_number(bytes, pairs.len() as u64);
             for (name, value) in pairs {
                 put_text(bytes, name);
@@ -47,7 +45,7 @@ pub(crate) fn put_content(
         Some(Kind::SortedSet) => {
             let set = content.part::<SortedSet>().into_iter().flat_map(|set| set.range(0..usize::MAX));
             let members: Vec<_> = set.collect();
-            begin(bytes, mark::SCORES);
+            bytes[begin] = mark::SCORES;
             put_number(bytes, members.len() as u64);
             for (member, score) in members {
                 put_text(bytes, member);
@@ -55,11 +53,10 @@ pub(crate) fn put_content(
             }
         }
         Some(Kind::Stream) => {
-            begin(bytes, mark::STREAM_2);
+            bytes[begin] = mark::STREAM_2;
             content.part::<Stream>().map(Stream::dumped).unwrap_or_default().write_to(bytes);
         }
         Some(_) => {
-            begin(bytes, mark::STRING);
             put_text(bytes, &content.part::<Shares>().map(Shares::to_bytes).unwrap_or_default());
         }
     }

@@ -195,12 +195,9 @@ impl Keyspace {
 
     /// Takes the keys that were read here lately, each with its count, so that other sites do not evict them first.
     pub fn take_read(&mut self) -> Vec<(Vec<u8>, u8)> {
-        let recently_read = std::mem::take(&mut self.uses.recently_read);
-        recently_read
-            .into_iter()
-            .map(|key| (self.frequency(&key), key))
-            .map(|(count, key)| (key, count))
-            .collect()
+        let keys = std::mem::take(&mut self.uses.recently_read);
+        let counts: Vec<u8> = keys.iter().map(|key| self.frequency(key)).collect();
+        keys.into_iter().zip(counts).collect()
     }
 
     /// Notes that keys were read at another site, which has [taken](Self::take_read) them with these counts.

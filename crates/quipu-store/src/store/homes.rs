@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_bytes::Bytes;
 
 use super::Store;
@@ -31,37 +31,32 @@ pub enum Forced {
     Here,
 }
 
+pub(super) type ByPrefix = BTreeMap<Vec<u8>, Home>;
+
 /// The homes of all keys.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Homes {
     /// The homes by prefix.
-    by_prefix: BTreeMap<Vec<u8>, Home>,
+    by_prefix: ByPrefix,
     /// The removals of homes by prefix. They win over concurrent moves with a lower epoch.
-    #[serde(skip)]
-    removed: BTreeMap<Vec<u8>, Home>,
-    #[serde(skip)]
+    removed: ByPrefix,
     fences: Fences,
     /// The latest move by force to this site, until the host takes it.
-    #[serde(skip)]
     forced: Option<Forced>,
     /// True if this site is a home.
-    #[serde(skip)]
     has_own: bool,
     /// True if another site is a home.
-    #[serde(skip)]
     has_others: bool,
     /// True if some homes are not those of all keys.
-    #[serde(skip)]
     has_prefixes: bool,
     /// True while a home decides: the strings that it writes can be locks.
-    #[serde(skip)]
     is_deciding: bool,
 }
 
 impl Homes {
     /// Returns the homes by prefix.
-    pub const fn all(&self) -> &BTreeMap<Vec<u8>, Home> {
+    pub const fn all(&self) -> &ByPrefix {
         &self.by_prefix
     }
 
@@ -132,24 +127,21 @@ impl Homes {
         self.fences.merge(other.fences);
     }
 
-    /// Appends what format 6 has added to the head of a snapshot.
-    pub(super) fn extend_head(&self, head: Vec<u8>, format: u8) -> Vec<u8> {
-        if format < SERIES {
-            return head;
-        }
-        postcard::to_extend(&(&self.removed, &self.fences), head)
-            .expect("a head has no part that cannot be encoded")
+    /// Returns what format 6 has added to the head of a snapshot.
+    pub(super) fn head_extension(&self) -> impl Serialize {
+        (&self.removed, &self.fences)
     }
 
-    /// Completes the homes of a snapshot from the rest of its head. Returns `None` if the bytes are damaged.
-    pub(super) fn restore(&mut self, rest: &[u8], format: u8, me: ReplicaId) -> Option<()> {
+    /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
+    pub(super) fn restore(by_prefix: ByPrefix, rest: &[u8], format: u8, me: ReplicaId) -> Option<Self> {
+        let mut homes = Self { by_prefix, ..Self::default() };
         if format < SERIES {
-            self.fences.note_old_epoch(self.epoch());
+            homes.fences.note_old_epoch(homes.epoch());
         } else {
-            (self.removed, self.fences) = postcard::take_from_bytes(rest).ok()?.0;
+            (homes.removed, homes.fences) = postcard::take_from_bytes(rest).ok()?.0;
         }
-        self.find_others(me);
-        Some(())
+        homes.find_others(me);
+        Some(homes)
     }
 
     /// Notes a change of homes or a series, which was written in `format`. Returns false for any other change.
@@ -234,7 +226,7 @@ impl Store {
         self.move_home(prefix, site, from, self.now);
     }
 
-    /// Removes the home of a prefix, under the same conditions. The home of the next shorter prefix takes its keys.
+    /// Removes the home of a prefix, as [`Store::set_home`] moves it. The home of the next shorter prefix takes its keys.
     pub(crate) fn remove_home(&mut self, prefix: &[u8], forced: bool) {
         self.set_home(prefix, REMOVED, forced);
     }
@@ -309,10 +301,7 @@ impl Store {
     pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
         let token = self.homes.fences.token(self.incarnations.id(dot.incarnation()), dot.number());
-        Some(token.unwrap_or_else(|| {
-            let position = self.incarnations.position(dot, self.me);
-            old_token(epoch, position)
-        }))
+        Some(token.unwrap_or_else(|| old_token(epoch, self.incarnations.position(dot, self.me))))
     }
 
     /// Returns true if the home has decided the string under a key: it may be a lock.

@@ -56,10 +56,9 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::store::outbox::BUFFER;
-    use crate::testing::{call, old_store};
-    use crate::{Cursor, Database, FORMAT, OLDEST, Receipt, Replies, Store, execute};
+    use crate::testing::{call, id, old_store, restored};
+    use crate::{Cursor, FORMAT, OLDEST, Receipt, Store};
 
     #[test]
     fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
@@ -89,7 +88,7 @@ mod tests {
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(paris.outbox.unsent_memory() <= BUFFER, "the memory of the longest change is not kept");
         // The frames after the head repeat changes that the chunk already has. What the first patch refers to is gone.
-        let mut oslo = Store::restore(ReplicaId::new(NodeName::new("oslo"), 1), 7, &head).unwrap();
+        let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
         for frame in frames {
             assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
@@ -101,7 +100,7 @@ mod tests {
     fn a_site_that_receives_all_content_keeps_the_value_that_only_it_has() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(FORMAT);
-        execute(&mut paris, Database::STORED, &[b"SET", b"k", &[b'x'; 2000]], &mut Replies::default());
+        call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
         let first = paris.take_frames().next().unwrap().bytes;
         assert_eq!(tokyo.receive(&first), Ok(Receipt::Applied));
         paris.set_time(1);
@@ -109,9 +108,7 @@ mod tests {
         call(&mut tokyo, &[b"SET", b"k", b"tokyo"]);
         let patch = paris.take_frames().next().unwrap().bytes;
         tokyo.take_frames().for_each(drop);
-        let mut snapshot =
-            Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &tokyo.snapshot_head()).unwrap();
-        snapshot.add_chunk(&tokyo.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
+        let mut snapshot = restored(&tokyo, "paris", 2);
         assert_eq!(snapshot.receive(&patch), Ok(Receipt::Applied));
         assert_eq!(snapshot.missing(), [(b"k".to_vec(), "paris".into())]);
         snapshot.take_place_of(&mut paris);

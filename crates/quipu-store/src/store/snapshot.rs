@@ -20,11 +20,11 @@ use serde_bytes::Bytes;
 use super::Store;
 use super::answers::Answers;
 use super::flush::Recent;
-use super::homes::Homes;
+use super::homes::{ByPrefix, Homes};
 use super::save::Save;
 use crate::causal::{Dot, Incarnations, Times};
 use crate::database::RESERVED;
-use crate::format::TIMED;
+use crate::format::{SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Image, Keyspace, MoreImage, Object};
 use crate::types::Change;
@@ -86,15 +86,15 @@ impl Store {
     pub fn snapshot_head(&self) -> Vec<u8> {
         let head =
             SnapshotHead { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
-        let head = postcard::to_allocvec(&head).expect("a head has no part that cannot be encoded");
+        let head = encode(&head, Vec::new());
         if self.format < TIMED {
             return head;
         }
         let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
         let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
-        let more = (&self.incarnations.times, flushes, &self.homes, &self.answers);
-        let head = postcard::to_extend(&more, head).expect("a head has no part that cannot be encoded");
-        self.homes.extend_head(head, self.format)
+        let more = (&self.incarnations.times, flushes, self.homes.all(), &self.answers);
+        let head = encode(&more, head);
+        if self.format < SERIES { head } else { encode(&self.homes.head_extension(), head) }
     }
 
     /// Returns a chunk of a snapshot: about `limit` bytes of keys, starting at `from`. Also returns the place at which the next chunk
@@ -124,13 +124,13 @@ impl Store {
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.image(part)));
         let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
-        let mut bytes = postcard::to_allocvec(&chunk).expect("a chunk has no part that cannot be encoded");
+        let mut bytes = encode(&chunk, Vec::new());
         let more = contents.iter().enumerate();
         let more: ChunkExtension<'_> = more
             .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
             .collect();
         if !more.is_empty() {
-            bytes = postcard::to_extend(&more, bytes).expect("a chunk has no part that cannot be encoded");
+            bytes = encode(&more, bytes);
         }
         (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
     }
@@ -141,13 +141,13 @@ impl Store {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| damaged)?;
-        let ((times, HeadExtension { removed, recent }, mut homes, answers), rest) = if format < TIMED {
+        let ((times, HeadExtension { removed, recent }, homes, answers), rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes::<(Times, HeadExtension<'_>, Homes, Answers)>(rest)
+            postcard::take_from_bytes::<(Times, HeadExtension<'_>, ByPrefix, Answers)>(rest)
                 .map_err(|_| damaged)?
         };
-        homes.restore(rest, format, me).ok_or(damaged)?;
+
         let mut store = Self::new(me, seed);
         store.incarnations = Incarnations::restored(head.incarnations, times).ok_or(damaged)?;
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
@@ -155,7 +155,7 @@ impl Store {
         store.me = store.incarnations.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
         store.format = format;
-        store.homes = homes;
+        store.homes = Homes::restore(homes, rest, format, me).ok_or(damaged)?;
         store.answers = answers;
         store.set_time(head.now);
         Ok(store)
@@ -194,14 +194,14 @@ impl Store {
 
     /// Returns the whole content. Call [`Store::take_frames`] first.
     pub fn snapshot(&self) -> LoadedSnapshot {
-        let mut chunks = Vec::new();
-        let mut next = Some(Cursor::default());
-        while let Some(from) = next {
-            let (chunk, after) = self.snapshot_chunk(from, CHUNK);
-            chunks.push(chunk);
-            next = after;
-        }
-        LoadedSnapshot { head: self.snapshot_head(), chunks }
+        LoadedSnapshot { head: self.snapshot_head(), chunks: self.chunks(CHUNK).collect() }
+    }
+
+    /// Returns all chunks of a snapshot, each of about `limit` bytes.
+    pub(crate) fn chunks(&self, limit: usize) -> impl Iterator<Item = Vec<u8>> {
+        let chunk = move |from| self.snapshot_chunk(from, limit);
+        std::iter::successors(Some(chunk(Cursor::default())), move |(_, next)| next.map(chunk))
+            .map(|(bytes, _)| bytes)
     }
 
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to both contents.
@@ -259,4 +259,9 @@ impl Store {
             self.keys.free_later(save);
         }
     }
+}
+
+/// Appends a value to some bytes.
+fn encode(value: &impl Serialize, bytes: Vec<u8>) -> Vec<u8> {
+    postcard::to_extend(value, bytes).expect("a snapshot has no part that cannot be encoded")
 }

@@ -15,7 +15,7 @@ use quipu_crdt::NodeName;
 
 use super::outbox::MAX_FRAME;
 use super::*;
-use crate::testing::{pass, say as call};
+use crate::testing::{id, pass, restored, say as call};
 use crate::{Cursor, FORMAT, Frame, Reply};
 
 const SITES: usize = 3;
@@ -312,27 +312,21 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         // The frames that site 0 has applied, in the order of its log.
         let source = &cluster.sites[0].store;
         let (head, version) = (source.snapshot_head(), source.version());
-        let me = ReplicaId::new(NodeName::new("copy"), 1);
+        let me = id("copy", 1);
         let mut snapshot = Store::restore(me, 3, &head).unwrap();
         let mut next = Some(Cursor::default());
-        let mut log = Vec::new();
         while let Some(from) = next {
             let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
             snapshot.add_chunk(&chunk).unwrap();
             next = after;
             for _ in 0..4 {
                 // Only site 0 makes changes and receives frames.
-                if cluster.rng.bool() {
-                    cluster.operate(0)
-                } else {
-                    cluster.deliver(0)
-                };
+                let act = if cluster.rng.bool() { Cluster::operate } else { Cluster::deliver };
+                act(&mut cluster, 0);
                 cluster.seal(0);
             }
         }
-        for site in 0..SITES {
-            log.extend(cluster.sites[site].log.iter().cloned());
-        }
+        let mut log: Vec<_> = cluster.sites.iter().flat_map(|site| site.log.clone()).collect();
         // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some cause further
         // frames.
         while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
@@ -365,21 +359,15 @@ fn a_snapshot_of_large_keys_consists_of_small_chunks() {
         call(&mut store, &format!("XADD stream * field {long}{number}"));
     }
     _ = store.take_frames().count();
-    let mut snapshot = Store::restore(store.id(), 2, &store.snapshot_head()).unwrap();
-    let mut next = Some(Cursor::default());
-    while let Some(from) = next {
-        let (chunk, after) = store.snapshot_chunk(from, CHUNK);
-        // A chunk of a list or a stream can have 4 KB.
-        assert!(chunk.len() < CHUNK * 3 / 2, "{} bytes", chunk.len());
-        snapshot.add_chunk(&chunk).unwrap();
-        next = after;
-    }
+    // A chunk of a list or a stream can have 4 KB.
+    assert!(store.chunks(CHUNK).all(|chunk| chunk.len() < CHUNK * 3 / 2));
+    let snapshot = restored(&store, "s", 1);
     assert_eq!(snapshot.dump(), store.dump());
 }
 
 /// Starts a site again: a new incarnation, with the frames of the earlier ones.
 fn restart(log: &[Vec<u8>], incarnation: u64) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), incarnation), incarnation);
+    let mut store = Store::new(id("s", incarnation), incarnation);
     for frame in log {
         assert_eq!(store.receive(frame), Ok(Receipt::Applied));
     }
@@ -388,7 +376,7 @@ fn restart(log: &[Vec<u8>], incarnation: u64) -> Store {
 
 #[test]
 fn a_clock_that_was_wrong_can_be_corrected() {
-    let mut store = Store::new(ReplicaId::new(NodeName::new("s"), 1), 7);
+    let mut store = Store::new(id("s", 1), 7);
     for (clock, time) in
         [(1_000_000, 1_000_000), (999_000, 1_000_000), (9_000_000, 9_000_000), (1_001_000, 1_001_000)]
     {
@@ -399,8 +387,7 @@ fn a_clock_that_was_wrong_can_be_corrected() {
 
 #[test]
 fn a_site_that_is_filled_keeps_its_own_clock() {
-    let [mut ahead, mut old] =
-        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
+    let [mut ahead, mut old] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     ahead.set_time(1_030_000);
     old.set_time(1_000_000);
     let mut new = Store::restore(old.id(), 7, &ahead.snapshot_head()).unwrap();
@@ -410,8 +397,7 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
 
 #[test]
 fn many_changes_of_one_command_become_several_frames() {
-    let [mut store, mut other] =
-        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("s"), incarnation), 7));
+    let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     let name = "x".repeat(MAX_FRAME / 10);
     (0..30).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} v")));
     call(&mut store, "FLUSHALL");

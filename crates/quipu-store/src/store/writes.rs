@@ -74,14 +74,8 @@ impl Store {
         let keeps = object.kept(passed, &self.incarnations);
         let increments = self.sums().in_object(object, |_| true);
         let increments = freed(&increments);
-        self.change(&Change::Free {
-            key: Bytes::new(key),
-            from: 0,
-            until: NEVER,
-            marks: Vec::new(),
-            increments,
-            keeps,
-        });
+        let key = Bytes::new(key);
+        self.change(&Change::Free { key, from: 0, until: NEVER, marks: Vec::new(), increments, keeps });
     }
 
     /// Removes whatever is under a key, so that new content can follow.
@@ -165,7 +159,6 @@ impl Store {
         }
         let Some(keeps) = kept_expiries(object, &self.incarnations, since, until) else { return };
         let until = object.passed(until);
-
         let (increments, scores) = {
             let written = object.expiries.written(&self.incarnations);
             let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
@@ -248,9 +241,8 @@ impl Store {
             }
             Some(content) => content.counter_at(&at),
         };
-        if let Some(FoldedSum { last, total, seen }) =
-            scalar.and_then(|scalar| self.sums().folded(&scalar, self.format))
-        {
+        let folded = scalar.and_then(|scalar| self.sums().folded(&scalar, self.format));
+        if let Some(FoldedSum { last, total, seen }) = folded {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();
             self.change(&Change::Fold { at, last, total, seen });
         }

@@ -1,8 +1,6 @@
 //! `FLUSHALL` as one change.
 
-use super::{call, pair, pass};
-use crate::database::RESERVED;
-use crate::{Receipt, Reply};
+use super::*;
 
 #[test]
 fn a_flush_is_one_small_change_and_leaves_what_its_author_had_not_seen() {

@@ -1,12 +1,10 @@
-use quipu_crdt::NodeName;
-
 use super::*;
 use crate::testing::say;
 use crate::{FORMAT, Frame, Reply};
 
 /// Creates the next incarnation of a site, which knows these frames.
 fn incarnation(site: &str, number: u64, frames: &[Frame]) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(site), number), 7);
+    let mut store = Store::new(id(site, number), 7);
     for frame in frames {
         store.receive(&frame.bytes).unwrap();
     }
@@ -141,7 +139,7 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
 #[test]
 fn tokens_after_an_upgrade_exceed_those_of_format_5() {
     for moves in [1, 7, 8, 9000] {
-        let mut paris = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
+        let mut paris = Store::new(id("paris", 1), 7);
         paris.write_format(5);
         (0..moves).for_each(|_| paris.set_home(b"", "paris", false));
         let old = next(&mut paris);

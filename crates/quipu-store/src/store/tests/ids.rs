@@ -99,15 +99,8 @@ fn snapshots_have_the_ids_and_the_increments_that_do_not_count() {
         }
     }
     heal(&mut sites);
-    let head = sites[0].snapshot_head();
-    let mut snapshot = Store::restore(ReplicaId::new(NodeName::new("c"), 3), 7, &head).unwrap();
-    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
-    while let Some(from) = next {
-        let (chunk, after) = sites[0].snapshot_chunk(from, 1000);
-        snapshot.add_chunk(&chunk).unwrap();
-        (next, chunks) = (after, chunks + 1);
-    }
-    assert!(chunks > 5);
+    assert!(sites[0].chunks(1000).count() > 5);
+    let mut snapshot = restored(&sites[0], "c", 3);
     assert_eq!(snapshot.dump(), sites[0].dump());
     assert_eq!(say(&mut snapshot, "QUIPU.INCRBY k 1 ID 150"), Reply::Integer(200));
 }

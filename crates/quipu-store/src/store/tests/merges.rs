@@ -2,14 +2,6 @@
 
 use super::*;
 
-/// Returns a store with the content of another one, and an incarnation of its own.
-fn copy_of(store: &Store) -> Store {
-    let mut snapshot =
-        Store::restore(ReplicaId::new(NodeName::new("copy"), 1), 3, &store.snapshot_head()).unwrap();
-    snapshot.add_chunk(&store.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
-    snapshot
-}
-
 /// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.
 fn may_remove_a_sum(story: &[String], key: &str) -> bool {
     let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|arg| line.contains(arg));
@@ -30,7 +22,7 @@ fn a_merge_gives_the_same_content_as_the_frames() {
         (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.seal(site));
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
-        let (mut merged, mut replayed) = (copy_of(one), copy_of(one));
+        let (mut merged, mut replayed) = (restored(one, "copy", 1), restored(one, "copy", 1));
         merged.merge(other.snapshot()).unwrap();
         assert!(merged.knows(&one.version()) && merged.knows(&other.version()));
         assert_eq!((merged.version().of(merged.id()), merged.take_frames().count()), (1, 0));
@@ -70,7 +62,7 @@ fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
     // Tokyo's share of the sketch begins with this addition, and that of paris with the first.
     pass(&mut paris, &mut tokyo);
     for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
-        let mut merged = copy_of(one);
+        let mut merged = restored(one, "copy", 1);
         merged.merge(other.snapshot()).unwrap();
         assert_eq!(call(&mut merged, "PFADD p new"), Reply::Integer(0));
     }

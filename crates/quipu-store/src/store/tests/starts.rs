@@ -1,14 +1,11 @@
 //! The limit on the starts of sites.
 
-use quipu_crdt::{NodeName, ReplicaId};
-
-use crate::store::*;
+use super::*;
 use crate::testing::{say, store};
-use crate::{Cursor, Receipt};
 
 fn add_starts(store: &mut Store, until: usize) {
     for number in store.starts()..until {
-        store.incarnations.index_of(ReplicaId::new(NodeName::new("oslo"), number as u64));
+        store.incarnations.index_of(id("oslo", number as u64));
     }
 }
 
@@ -21,9 +18,7 @@ fn a_store_works_up_to_the_limit_and_warns_long_before() {
     assert!(paris.check_starts().is_ok_and(|warning| warning.is_some()));
     say(&mut paris, "SET k v");
     let frames: Vec<_> = paris.take_frames().collect();
-    let mut next =
-        Store::restore(ReplicaId::new(NodeName::new("paris"), 2), 7, &paris.snapshot_head()).unwrap();
-    assert_eq!(next.add_chunk(&paris.snapshot_chunk(Cursor::default(), 1000).0), Ok(()));
+    let mut next = restored(&paris, "paris", 2);
     assert_eq!(next.receive(&frames[0].bytes), Ok(Receipt::Known));
     assert!(next.has(b"k") && next.check_starts().is_err());
 }
