@@ -32,10 +32,6 @@ impl<K, V> SmallMap<K, V> {
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &(K, V)> {
         self.0.iter()
     }
-
-    pub(crate) fn into_values(self) -> impl Iterator<Item = V> {
-        self.0.into_iter().map(|(_, value)| value)
-    }
 }
 
 impl<K: Ord, V> SmallMap<K, V> {

@@ -15,6 +15,8 @@ const TIMED: u64 = 61;
 
 /// Maximum number of kinds of errors that are counted.
 const ERRORS: usize = 128;
+/// The number of buckets in a histogram of durations.
+const BUCKETS: usize = 256;
 
 /// The settings `latency-tracking` and `latency-tracking-info-percentiles`.
 pub(crate) struct Durations {
@@ -53,7 +55,7 @@ pub(crate) struct Calls {
     refused: u64,
     failed: u64,
     /// The timed calls by duration. Four ranges cover a doubling.
-    durations: [u32; 256],
+    durations: [u32; BUCKETS],
 }
 
 impl CommandStats {
@@ -143,6 +145,27 @@ impl CommandStats {
         self.errors.values().sum()
     }
 
+    /// Writes the section `Commandstats` of `INFO`.
+    pub(crate) fn write_calls(&self, text: &mut String) -> fmt::Result {
+        self.commands().try_for_each(|calls @ Calls { name, count, refused, failed, .. }| {
+            write!(text, "cmdstat_{name}:calls={count},usec={:.0},", calls.micros())?;
+            write!(
+                text,
+                "usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
+                calls.mean()
+            )
+        })
+    }
+
+    /// Writes the section `Latencystats` of `INFO`.
+    pub(crate) fn write_latencies(&self, text: &mut String) -> fmt::Result {
+        self.commands().filter(|calls| calls.durations != [0; BUCKETS]).try_for_each(|calls| {
+            let show = |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
+            let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
+            write!(text, "latency_percentiles_usec_{}:{}\r\n", calls.name, shown.join(","))
+        })
+    }
+
     /// Writes the section `Errorstats` of `INFO`.
     pub(crate) fn write_errors(&self, text: &mut String) -> fmt::Result {
         self.errors.iter().try_for_each(|(arg, count)| write!(text, "errorstat_{arg}:count={count}\r\n"))
@@ -151,7 +174,7 @@ impl CommandStats {
 
 impl Calls {
     const fn new(name: &'static str) -> Self {
-        Self { name, count: 0, timed: 0, nanos: 0, refused: 0, failed: 0, durations: [0; 256] }
+        Self { name, count: 0, timed: 0, nanos: 0, refused: 0, failed: 0, durations: [0; BUCKETS] }
     }
 
     pub(crate) const fn name(&self) -> &'static str {
@@ -169,27 +192,6 @@ impl Calls {
 
     fn mean(&self) -> f64 {
         self.nanos as f64 / 1000.0 / self.timed.max(1) as f64
-    }
-
-    /// Writes a line of the section `Commandstats` of `INFO`.
-    pub(crate) fn write_calls(&self, text: &mut String) -> fmt::Result {
-        let Self { name, count, refused, failed, .. } = self;
-        write!(
-            text,
-            "cmdstat_{name}:calls={count},usec={:.0},usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
-            self.micros(),
-            self.mean()
-        )
-    }
-
-    /// Writes a line of the section `Latencystats` of `INFO`, with these percentiles.
-    pub(crate) fn write_latencies(&self, text: &mut String, percentiles: &[f64]) -> fmt::Result {
-        if self.durations.iter().all(|count| *count == 0) {
-            return Ok(());
-        }
-        let shown =
-            percentiles.iter().map(|percent| format!("p{percent}={:.3}", self.duration(percent / 100.0)));
-        write!(text, "latency_percentiles_usec_{}:{}\r\n", self.name, shown.collect::<Vec<_>>().join(","))
     }
 
     /// Returns the number of timed calls and their time in seconds.
@@ -275,7 +277,7 @@ mod tests {
         assert!((495.0..640.0).contains(&get.duration(0.5)), "{}", get.duration(0.5));
         assert_eq!(get.doublings().last(), Some(&(2048, 1000)));
         let mut text = String::new();
-        get.write_calls(&mut text).unwrap();
+        usage.write_calls(&mut text).unwrap();
         usage.write_errors(&mut text).unwrap();
         assert_eq!(
             text,

@@ -20,7 +20,7 @@ pub(crate) fn resident() -> [u64; 2] {
 }
 
 /// Returns the memory of the machine in bytes, or 0 if the system does not report it.
-pub(crate) fn of_machine() -> u64 {
+pub(crate) fn system_memory() -> u64 {
     let lines = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let kilobytes = lines
         .lines()
@@ -36,7 +36,7 @@ pub(crate) fn available_memory() -> u64 {
     let own = groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default();
     let files = [&format!("{own}/memory.max"), "memory.max", "memory/memory.limit_in_bytes"];
     let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
-    let others = [Some(of_machine()), getrlimit(Resource::As).current];
+    let others = [Some(system_memory()), getrlimit(Resource::As).current];
     of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
 }
 

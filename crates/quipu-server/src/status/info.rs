@@ -1,29 +1,26 @@
 //! Information about the server: `INFO` and `HELLO`.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use quipu_crdt::NodeName;
 use quipu_site::Wal;
 use quipu_store::{DATABASES, Output};
 
-use super::{
-    clock_error, home_problems, home_statuses, lacks_home, lookups, peer_clocks, shared_log_problem,
-    shared_log_state,
-};
+use super::memory::MemoryUsage;
 use crate::clock::steady;
 use crate::config::holding::listed;
 use crate::link::state::Link;
-use crate::metrics::counters::Counters;
-use crate::metrics::process::{cpu_time, of_machine};
+use crate::metrics::process::{cpu_time, system_memory};
 use crate::migration::state::Following;
 use crate::net::resp::Writer;
 use crate::server::Server;
 use crate::server::shards::Shards;
-use crate::status::memory::MemoryUsage;
+use crate::shard::Shard;
 
 /// The version of Redis whose commands and errors the server imitates.
 const REDIS: &str = "7.0.15";
 
+/// Writes the reply to `HELLO` for the client with this id.
 pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.map(7);
     for (name, value) in [("server", "redis"), ("version", REDIS)] {
@@ -44,10 +41,10 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
 }
 
 /// Writes one section.
-type Section = fn(&Server, &mut String) -> std::fmt::Result;
+type Section = fn(&Server, &mut Info);
 
 /// The sections that `INFO` shows without arguments.
-const USUAL: &[(&str, Section)] = &[
+const DEFAULT_SECTIONS: &[(&str, Section)] = &[
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -57,312 +54,260 @@ const USUAL: &[(&str, Section)] = &[
     ("CPU", cpu),
     ("Cluster", cluster),
     ("Queues", queues),
-    ("Errorstats", |server, text| server.command_stats.write_errors(text)),
+    ("Errorstats", |server, info| _ = server.command_stats.write_errors(&mut info.0)),
     ("Keyspace", keyspace),
 ];
-
-/// The sections that are only shown if they are asked for, as in Redis.
-const FURTHER: &[(&str, Section)] = &[
-    ("Commandstats", |server, text| {
-        server.command_stats.commands().try_for_each(|calls| calls.write_calls(text))
-    }),
-    ("Latencystats", |server, text| {
-        let percentiles = &server.command_stats.durations.shown;
-        server.command_stats.commands().try_for_each(|calls| calls.write_latencies(text, percentiles))
-    }),
+/// The sections that are only shown on request, as in Redis.
+const EXTRA_SECTIONS: &[(&str, Section)] = &[
+    ("Commandstats", |server, info| _ = server.command_stats.write_calls(&mut info.0)),
+    ("Latencystats", |server, info| _ = server.command_stats.write_latencies(&mut info.0)),
 ];
 
-/// Returns the text of `INFO` with the named sections, or with all.
+/// Returns the text of `INFO` with the named sections, or with the default ones.
 pub(crate) fn text(server: &Server, names: &[&[u8]]) -> String {
-    let is = |name: &[u8], arg: &str| name.eq_ignore_ascii_case(arg.as_bytes());
-    let all = names.iter().any(|name| is(name, "all") || is(name, "everything"));
-    let usual = names.is_empty() || names.iter().any(|name| is(name, "default"));
-    let mut text = String::new();
-    for (sections, are_shown) in [(USUAL, all || usual), (FURTHER, all)] {
-        for (name, write) in sections {
-            if are_shown || names.iter().any(|wanted| is(wanted, name)) {
-                let gap = if text.is_empty() { "" } else { "\r\n" };
-                // Writing to a string does not fail.
-                let _ = write!(text, "{gap}# {name}\r\n");
-                let _ = write(server, &mut text);
-            }
+    let is_named = |section: &str| names.iter().any(|name| name.eq_ignore_ascii_case(section.as_bytes()));
+    let all = is_named("all") || is_named("everything");
+    let default = all || names.is_empty() || is_named("default");
+    let mut info = Info(String::new());
+    for (sections, are_shown) in [(DEFAULT_SECTIONS, default), (EXTRA_SECTIONS, all)] {
+        for (name, write) in sections.iter().filter(|(name, _)| are_shown || is_named(name)) {
+            let gap = if info.0.is_empty() { "" } else { "\r\n" };
+            info.0.extend([gap, "# ", name, "\r\n"]);
+            write(server, &mut info);
         }
     }
-    text
+    info.0
 }
 
-/// Writes lines with a name and a number.
-fn numbers(text: &mut String, lines: &[(&str, u64)]) -> std::fmt::Result {
-    lines.iter().try_for_each(|(name, number)| write!(text, "{name}:{number}\r\n"))
+/// The text of `INFO`. Writing to a string does not fail.
+struct Info(String);
+
+impl Info {
+    fn add(&mut self, name: &str, value: impl Display) {
+        let _ = write!(self.0, "{name}:{value}\r\n");
+    }
+
+    fn add_flag(&mut self, name: &str, is_set: bool) {
+        self.add(name, u8::from(is_set));
+    }
+
+    /// Adds an amount of memory in bytes, and in the largest unit that it fills.
+    fn add_size(&mut self, name: &str, bytes: u64) {
+        let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
+        let amount = match units.into_iter().find(|(_, bits)| bytes >> bits > 0) {
+            Some((letter, bits)) => format!("{:.2}{letter}", bytes as f64 / (1_u64 << bits) as f64),
+            None => format!("{bytes}B"),
+        };
+        self.add(name, bytes);
+        self.add(&format!("{name}_human"), amount);
+    }
 }
 
-/// Writes an amount of memory in bytes, and in the largest unit that it fills.
-fn size(text: &mut String, name: &str, bytes: u64) -> std::fmt::Result {
-    let unit = [('T', 40), ('G', 30), ('M', 20), ('K', 10)].into_iter().find(|(_, bits)| bytes >> bits > 0);
-    let amount = unit.map_or_else(
-        || format!("{bytes}B"),
-        |(letter, bits)| format!("{:.2}{letter}", bytes as f64 / (1_u64 << bits) as f64),
-    );
-    write!(text, "{name}:{bytes}\r\n{name}_human:{amount}\r\n")
+fn server(server: &Server, info: &mut Info) {
+    let file = server.global.config.file.as_ref();
+    info.add("redis_version", REDIS);
+    info.add("quipu_version", env!("CARGO_PKG_VERSION"));
+    info.add("redis_mode", mode(server));
+    info.add("os", std::env::consts::OS);
+    info.add("arch_bits", usize::BITS);
+    info.add("run_id", format!("{:040x}", server.shards.first().site.store.id().incarnation));
+    info.add("executable", std::env::current_exe().unwrap_or_default().display());
+    info.add("config_file", file.map(|file| file.path.display().to_string()).unwrap_or_default());
+    info.add("process_id", std::process::id());
+    info.add("tcp_port", server.startup.port);
+    info.add("server_time_usec", 1000 * server.now());
+    info.add("uptime_in_seconds", steady() / 1000);
+    info.add("uptime_in_days", steady() / 86_400_000);
 }
 
-fn server(server: &Server, text: &mut String) -> std::fmt::Result {
-    write!(
-        text,
-        "redis_version:{REDIS}\r\nquipu_version:{}\r\nredis_mode:{}\r\nos:{}\r\narch_bits:{}\r\n",
-        env!("CARGO_PKG_VERSION"),
-        mode(server),
-        std::env::consts::OS,
-        usize::BITS,
-    )?;
-    let program = std::env::current_exe().unwrap_or_default();
-    let file =
-        server.global.config.file.as_ref().map(|file| file.path.display().to_string()).unwrap_or_default();
-    write!(
-        text,
-        "run_id:{:040x}\r\nexecutable:{}\r\nconfig_file:{file}\r\n",
-        server.shards.first().site.store.id().incarnation,
-        program.display(),
-    )?;
-    let seconds = steady() / 1000;
-    numbers(
-        text,
-        &[
-            ("process_id", std::process::id().into()),
-            ("tcp_port", server.startup.port.into()),
-            ("server_time_usec", 1000 * server.now()),
-            ("uptime_in_seconds", seconds),
-            ("uptime_in_days", seconds / 86_400),
-        ],
-    )
+fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
+    info.add("connected_clients", global.clients.len());
+    info.add("maxclients", global.config.max_clients);
+    info.add("blocked_clients", shards.sum(|shard| shard.requests.blocked_clients() as u64));
+    info.add("clients_waiting_at_home", shards.sum(|shard| shard.site.waiting_clients() as u64));
+    info.add("tracking_clients", global.tracking.len());
+    info.add("pubsub_clients", global.clients.iter().filter(|client| client.is_subscriber()).count());
 }
 
-fn clients(server: &Server, text: &mut String) -> std::fmt::Result {
-    numbers(
-        text,
-        &[
-            ("connected_clients", server.global.clients.len() as u64),
-            ("maxclients", server.global.config.max_clients as u64),
-            ("blocked_clients", server.shards.sum(|shard| shard.requests.blocked_clients() as u64)),
-            ("clients_waiting_at_home", server.shards.sum(|shard| shard.site.waiting_clients() as u64)),
-            ("tracking_clients", server.global.tracking.len() as u64),
-            (
-                "pubsub_clients",
-                server.global.clients.iter().filter(|client| client.is_subscriber()).count() as u64,
-            ),
-        ],
-    )
-}
-
-fn memory(server: &Server, text: &mut String) -> std::fmt::Result {
+fn memory(server: &Server, info: &mut Info) {
     let memory = MemoryUsage::of(server);
-    size(text, "used_memory", memory.used)?;
-    size(text, "used_memory_rss", memory.resident)?;
-    size(text, "used_memory_peak", memory.peak)?;
-    size(text, "total_system_memory", of_machine())?;
-    size(text, "maxmemory", server.global.config.max_memory)?;
-    numbers(
-        text,
-        &[
-            ("used_memory_startup", memory.startup),
-            ("used_memory_overhead", memory.overhead()),
-            ("used_memory_dataset", memory.dataset()),
-            ("allocator_allocated", memory.allocated),
-            ("mem_clients_normal", memory.clients),
-            ("mem_not_counted_for_evict", server.global.clients.budget().total()),
-            ("mem_clients_slaves", memory.links),
-            ("mem_aof_buffer", memory.wal),
-            ("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated)),
-            ("lazyfree_pending_objects", server.shards.first().is_freeing().into()),
-        ],
-    )?;
-    let (scripts, bytes) = server.shards.first().site.store.scripts.cached();
-    write!(text, "number_of_cached_scripts:{scripts}\r\nused_memory_scripts:{bytes}\r\n")?;
-    let policy = server.shards.first().site.store.eviction.policy().0;
-    write!(text, "maxmemory_policy:{policy}\r\nmem_fragmentation_ratio:{:.2}\r\n", memory.fragmentation())
+    let shard = server.shards.first();
+    let (scripts, script_memory) = shard.site.store.scripts.cached();
+    info.add_size("used_memory", memory.used);
+    info.add_size("used_memory_rss", memory.resident);
+    info.add_size("used_memory_peak", memory.peak);
+    info.add_size("total_system_memory", system_memory());
+    info.add_size("maxmemory", server.global.config.max_memory);
+    info.add("used_memory_startup", memory.startup);
+    info.add("used_memory_overhead", memory.overhead());
+    info.add("used_memory_dataset", memory.dataset());
+    info.add("allocator_allocated", memory.allocated);
+    info.add("mem_clients_normal", memory.clients);
+    info.add("mem_not_counted_for_evict", server.global.clients.budget().total());
+    info.add("mem_clients_slaves", memory.links);
+    info.add("mem_aof_buffer", memory.wal);
+    info.add("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated));
+    info.add_flag("lazyfree_pending_objects", shard.is_freeing());
+    info.add("number_of_cached_scripts", scripts);
+    info.add("used_memory_scripts", script_memory);
+    info.add("maxmemory_policy", shard.site.store.eviction.policy().0);
+    info.add("mem_fragmentation_ratio", format!("{:.2}", memory.fragmentation()));
 }
 
-/// Writes the state of the log. Redis calls it an AOF, and a snapshot of the content a rewrite.
-fn persistence(server: &Server, text: &mut String) -> std::fmt::Result {
-    let shard = server.shards.first();
-    let disk = shard.wal.disk();
-    let snapshots = disk.snapshots();
-    let bytes = shard.wal.end() - shard.wal.begin();
-    numbers(
-        text,
-        &[
-            ("loading", shard.site.is_loading().into()),
-            ("log_bytes", bytes),
-            ("log_bytes_not_written", disk.sent() - disk.written()),
-            ("disk_errors", disk.errors()),
-            ("aof_enabled", 1),
-            ("aof_rewrite_in_progress", shard.site.is_snapshotting().into()),
-            ("aof_current_size", bytes),
-            ("aof_base_size", snapshots.size),
-            // Everything that was acknowledged is in the log.
-            ("rdb_last_save_time", shard.saves.last()),
-            ("rdb_changes_since_last_save", 0),
-            ("rdb_bgsave_in_progress", shard.saves.is_running().into()),
-        ],
-    )?;
-    let problem = disk.problem();
+/// Writes the state of the WAL. Redis calls it an AOF, and a snapshot a rewrite.
+fn persistence(server: &Server, info: &mut Info) {
+    let Shard { site, wal, saves, .. } = server.shards.first();
+    let snapshots = wal.disk().snapshots();
+    let problem = wal.disk().problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
-    write!(text, "aof_last_write_status:{}\r\n", status(problem.is_some()))?;
-    write!(text, "aof_last_bgrewrite_status:{}\r\n", status(snapshots.completed < snapshots.ended))?;
-    let saved = status(shard.saves.problem().is_some());
-    write!(text, "rdb_last_bgsave_status:{saved}\r\nlog_problem:{}\r\n", problem.unwrap_or_default())
+    info.add_flag("loading", site.is_loading());
+    info.add("log_bytes", wal.end() - wal.begin());
+    info.add("log_bytes_not_written", wal.disk().sent() - wal.written());
+    info.add("disk_errors", wal.disk().errors());
+    info.add_flag("aof_enabled", true);
+    info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
+    info.add("aof_current_size", wal.end() - wal.begin());
+    info.add("aof_base_size", snapshots.size);
+    info.add("rdb_last_save_time", saves.last());
+    // Everything that was acknowledged is in the WAL.
+    info.add("rdb_changes_since_last_save", 0_u64);
+    info.add_flag("rdb_bgsave_in_progress", saves.is_running());
+    info.add("aof_last_write_status", status(problem.is_some()));
+    info.add("aof_last_bgrewrite_status", status(snapshots.completed < snapshots.ended));
+    info.add("rdb_last_bgsave_status", status(saves.problem().is_some()));
+    info.add("log_problem", problem.unwrap_or_default());
 }
 
-fn stats(server: &Server, text: &mut String) -> std::fmt::Result {
-    let Counters { commands, sent_to_sites, input, output, rates, .. } = server.global.counters;
-    let [per_second, read, written] = rates.latest();
-    let counts = server.global.clients.counts();
-    let lookups = lookups(&server.shards);
-    numbers(
-        text,
-        &[
-            ("total_connections_received", counts.received),
-            ("total_commands_processed", commands),
-            ("instantaneous_ops_per_sec", per_second),
-            ("total_net_input_bytes", input),
-            ("total_net_output_bytes", output),
-            ("total_net_repl_output_bytes", sent_to_sites),
-            ("instantaneous_input_kbps", read / 1024),
-            ("instantaneous_output_kbps", written / 1024),
-            ("rejected_connections", counts.rejected),
-            ("expired_keys", lookups.expired),
-            ("evicted_keys", lookups.evicted),
-            ("evicted_clients", counts.evicted),
-            ("client_output_buffer_limit_disconnections", counts.over_output_limit),
-            ("keyspace_hits", lookups.found),
-            ("keyspace_misses", lookups.missed),
-            ("pubsub_channels", server.global.channels.names().count() as u64),
-            ("pubsub_patterns", server.global.channels.patterns() as u64),
-            ("tracking_total_keys", server.shards.first().site.store.tracking.read_keys() as u64),
-            ("total_error_replies", server.command_stats.errors()),
-        ],
-    )
+fn stats(Server { shards, global, command_stats, .. }: &Server, info: &mut Info) {
+    let [commands, input, output] = global.counters.rates.latest();
+    let clients = global.clients.counts();
+    info.add("total_connections_received", clients.received);
+    info.add("total_commands_processed", global.counters.commands);
+    info.add("instantaneous_ops_per_sec", commands);
+    info.add("total_net_input_bytes", global.counters.input);
+    info.add("total_net_output_bytes", global.counters.output);
+    info.add("total_net_repl_output_bytes", global.counters.sent_to_sites);
+    info.add("instantaneous_input_kbps", input / 1024);
+    info.add("instantaneous_output_kbps", output / 1024);
+    info.add("rejected_connections", clients.rejected);
+    info.add("expired_keys", super::lookups(shards, |it| it.expired));
+    info.add("evicted_keys", super::lookups(shards, |it| it.evicted));
+    info.add("evicted_clients", clients.evicted);
+    info.add("client_output_buffer_limit_disconnections", clients.over_output_limit);
+    info.add("keyspace_hits", super::lookups(shards, |it| it.found));
+    info.add("keyspace_misses", super::lookups(shards, |it| it.missed));
+    info.add("pubsub_channels", global.channels.names().count());
+    info.add("pubsub_patterns", global.channels.patterns());
+    info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
+    info.add("total_error_replies", command_stats.errors());
 }
 
-fn replication(server: &Server, text: &mut String) -> std::fmt::Result {
-    let shard = server.shards.first();
-    let end = shard.wal.end();
-    match server.global.migration.following() {
-        None if shard.site.only_reads() => {
-            let (host, port) = shard.upstream();
-            let link = if shared_log_problem(server).is_none() { "up" } else { "down" };
-            write!(text, "role:slave\r\nmaster_host:{host}\r\nmaster_port:{port}\r\n")?;
-            write!(text, "master_link_status:{link}\r\nslave_read_only:1\r\n")?;
-        }
-        None => text.push_str("role:master\r\n"),
-        Some(Following { source, progress, .. }) => {
-            write!(text, "role:slave\r\nmaster_host:{}\r\nmaster_port:{}\r\n", source.host, source.port)?;
-            progress.write(text)?;
-        }
+fn replication(server: &Server, info: &mut Info) {
+    let Server { shards, global, .. } = server;
+    let Shard { site, wal, .. } = shards.first();
+    let problem = super::shared_log_problem(server);
+    let following = global.migration.following();
+    info.add("role", if following.is_some() || site.only_reads() { "slave" } else { "master" });
+    if let Some(Following { source, progress, .. }) = following {
+        info.add("master_host", &source.host);
+        info.add("master_port", source.port);
+        let _ = progress.write(&mut info.0);
+    } else if site.only_reads() {
+        let (host, port) = shards.first().upstream();
+        info.add("master_host", host);
+        info.add("master_port", port);
+        info.add("master_link_status", link_status(problem.is_none()));
+        info.add_flag("slave_read_only", true);
     }
-    let evicting_peers =
-        server.shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
-    server.global.migration.write_info(evicting_peers, text)?;
-    write!(
-        text,
-        "connected_slaves:0\r\nsite:{}\r\nformat:{}\r\nmaster_repl_offset:{end}\r\n",
-        shard.site.name(),
-        shard.site.store.format(),
-    )?;
-    let outdated: Vec<&str> = shard.site.outdated().iter().map(NodeName::as_str).collect();
-    write!(text, "format_kept_for:{}\r\n", outdated.join(","))?;
-    homes(&server.shards, text)?;
-    clocks(&server.shards, text)?;
-    if let Some((is_up, lag)) = shared_log_state(server) {
-        write!(text, "shared_log:link={},lag_bytes={lag}\r\n", if is_up { "up" } else { "down" })?;
+    let evicting_peers = shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
+    let _ = global.migration.write_info(evicting_peers, &mut info.0);
+    info.add("connected_slaves", 0_u64);
+    info.add("site", site.name());
+    info.add("format", site.store.format());
+    info.add("master_repl_offset", wal.end());
+    info.add("format_kept_for", site.outdated().iter().map(NodeName::as_str).collect::<Vec<_>>().join(","));
+    for (index, (site, status)) in super::home_statuses(shards).into_iter().enumerate() {
+        info.add(&format!("home{index}"), format!("site={site},status={status}"));
     }
-    if let Some(problem) = shared_log_problem(server) {
-        write!(text, "shared_log_problem:{problem}\r\n")?;
+    info.add_flag("home_missing", super::lacks_home(shards));
+    info.add("home_problem", super::home_problems(shards).join("; "));
+    clocks(shards, info);
+    if let Some((is_up, lag)) = super::shared_log_state(server) {
+        info.add("shared_log", format!("link={},lag_bytes={lag}", link_status(is_up)));
     }
-    for (index, (name, peer)) in shard.site.peers().enumerate() {
-        let state = if peer.is_linked() { "up" } else { "down" };
-        write!(
-            text,
-            "peer{index}:name={name},link={state},lag_bytes={},last_heard_ms={},reads_format={},tls={}\r\n",
-            end - peer.known().min(end),
-            server.now().saturating_sub(peer.heard()),
+    if let Some(problem) = problem {
+        info.add("shared_log_problem", problem);
+    }
+    peers(shards.first(), info);
+}
+
+fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
+    let known = site.peers().map(|(name, peer)| {
+        format!(
+            "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
+            link_status(peer.is_linked()),
+            wal.end().saturating_sub(peer.known()),
+            site.store.now().saturating_sub(peer.heard()),
             peer.reads(),
-            u8::from(shard.links.get(name).is_some_and(Link::is_encrypted)),
-        )?;
-    }
-    let lag = end - shard.wal.begin();
-    for (index, name) in (shard.site.peers().count()..).zip(shard.site.absent_since_start()) {
-        write!(
-            text,
-            "peer{index}:name={name},link=down,lag_bytes={lag},last_heard_ms=-1,reads_format=0,tls=0\r\n"
-        )?;
-    }
-    Ok(())
+            u8::from(links.get(name).is_some_and(Link::is_encrypted))
+        )
+    });
+    let absent =
+        format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end() - wal.begin());
+    let absent = site.absent_since_start().into_iter().map(|name| format!("name={name},{absent}"));
+    known.chain(absent).enumerate().for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
 }
 
-fn homes(shards: &Shards, text: &mut String) -> std::fmt::Result {
-    for (index, (site, status)) in home_statuses(shards).into_iter().enumerate() {
-        write!(text, "home{index}:site={site},status={status}\r\n")?;
-    }
-    write!(
-        text,
-        "home_missing:{}\r\nhome_problem:{}\r\n",
-        u8::from(lacks_home(shards)),
-        home_problems(shards).join("; ")
-    )
-}
-
-fn clocks(shards: &Shards, text: &mut String) -> std::fmt::Result {
-    let error = clock_error(shards);
+fn clocks(shards: &Shards, info: &mut Info) {
+    let error = super::clock_error(shards);
     let status = match error {
         Some(_) => "wrong",
         None if shards.iter().any(|shard| shard.site.is_clock_unverified()) => "unverified",
         None => "ok",
     };
-    let wrong = peer_clocks(shards).into_iter().filter(|(_, is_wrong)| *is_wrong);
-    let wrong: Vec<String> = wrong.map(|(name, _)| name.to_string()).collect();
-    write!(
-        text,
-        "clock_status:{status}\r\nclock_skew_ms:{}\r\nclock_faults:{}\r\nclock_wrong_at:{}\r\n",
-        error.unwrap_or(0),
-        shards.sum(|shard| shard.site.clock().faults),
-        wrong.join(",")
-    )
+    let wrong = super::peer_clocks(shards).into_iter().filter(|(_, is_wrong)| *is_wrong);
+    info.add("clock_status", status);
+    info.add("clock_skew_ms", error.unwrap_or(0));
+    info.add("clock_faults", shards.sum(|shard| shard.site.clock().faults));
+    info.add("clock_wrong_at", wrong.map(|(name, _)| name.to_string()).collect::<Vec<_>>().join(","));
 }
 
-fn queues(server: &Server, text: &mut String) -> std::fmt::Result {
+fn queues(server: &Server, info: &mut Info) {
     let queues = server.shards.iter().flat_map(|shard| shard.requests.describe_queues(&shard.site.store));
-    queues.enumerate().try_for_each(|(number, queue)| write!(text, "queue{number}:{queue}\r\n"))
+    queues.enumerate().for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
 }
 
 /// Writes the CPU time of the process, and that of the thread that executes commands.
-fn cpu(_: &Server, text: &mut String) -> std::fmt::Result {
-    for (name, of) in [("", "self"), ("_main_thread", "thread-self")] {
+fn cpu(_: &Server, info: &mut Info) {
+    for (suffix, of) in [("", "self"), ("_main_thread", "thread-self")] {
         let [user, system] = cpu_time(of);
-        write!(text, "used_cpu_sys{name}:{system:.2}\r\nused_cpu_user{name}:{user:.2}\r\n")?;
+        info.add(&format!("used_cpu_sys{suffix}"), format!("{system:.2}"));
+        info.add(&format!("used_cpu_user{suffix}"), format!("{user:.2}"));
     }
-    Ok(())
 }
 
-/// Says whether keys are spread over servers, which is what Redis calls a cluster.
-fn cluster(server: &Server, text: &mut String) -> std::fmt::Result {
-    if server.ranges.is_none() {
-        return text.write_str("cluster_enabled:0\r\n");
+/// Writes whether the keys are sharded, which is what Redis calls a cluster.
+fn cluster(server: &Server, info: &mut Info) {
+    info.add_flag("cluster_enabled", server.ranges.is_some());
+    if server.ranges.is_some() {
+        info.add("ranges_held", listed(&server.shards.ranges()));
     }
-    write!(text, "cluster_enabled:1\r\nranges_held:{}\r\n", listed(&server.shards.ranges()))
 }
 
-fn mode(server: &Server) -> &'static str {
-    if server.ranges.is_some() { "cluster" } else { "standalone" }
-}
-
-fn keyspace(server: &Server, text: &mut String) -> std::fmt::Result {
+fn keyspace(server: &Server, info: &mut Info) {
     for database in 0..DATABASES {
         let counts = server.shards.iter().map(|shard| shard.site.store.keys_in(database));
         let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| (keys + more.0, expires + more.1));
         if keys > 0 {
-            write!(text, "db{database}:keys={keys},expires={expires},avg_ttl=0\r\n")?;
+            info.add(&format!("db{database}"), format!("keys={keys},expires={expires},avg_ttl=0"));
         }
     }
-    Ok(())
+}
+
+const fn mode(server: &Server) -> &'static str {
+    if server.ranges.is_some() { "cluster" } else { "standalone" }
+}
+
+const fn link_status(is_up: bool) -> &'static str {
+    if is_up { "up" } else { "down" }
 }

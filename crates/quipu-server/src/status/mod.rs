@@ -21,16 +21,9 @@ use crate::shard::Shard;
 /// The name under which the state of the shared log is logged, as that of a link.
 pub(crate) const SHARED_LOG: &str = "log";
 
-/// Returns the lookups in all shards.
-fn lookups(shards: &Shards) -> Lookups {
-    let sum = |count: fn(Lookups) -> u64| shards.sum(|shard| count(shard.site.store.lookups()));
-    Lookups {
-        found: sum(|it| it.found),
-        missed: sum(|it| it.missed),
-        expired: sum(|it| it.expired),
-        evicted: sum(|it| it.evicted),
-        removed: sum(|it| it.removed),
-    }
+/// Returns one count of the lookups, summed over all shards.
+fn lookups(shards: &Shards, count: fn(Lookups) -> u64) -> u64 {
+    shards.sum(|shard| count(shard.site.store.lookups()))
 }
 
 /// Returns the status of each home. Of several ranges, a problem counts.
@@ -77,11 +70,8 @@ pub(crate) fn unreadiness(server: &Server) -> Option<String> {
     let shard = server.shards.first();
     let is_read_replica = shard.site.only_reads();
     let staleness = shared_log_problem(server).filter(|_| is_read_replica);
-    staleness.map(|problem| format!("LOADING {problem}")).or(shard.refusal(
-        &server.global.config,
-        !is_read_replica,
-        false,
-    ))
+    let refusal = shard.refusal(&server.global.config, !is_read_replica, false);
+    staleness.map(|problem| format!("LOADING {problem}")).or(refusal)
 }
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.

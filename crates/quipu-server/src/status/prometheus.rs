@@ -37,44 +37,6 @@ fn is_local(address: &str) -> bool {
 /// Number of ranges in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
-/// A page in the text format of Prometheus. Writing to a string does not fail.
-#[derive(Default)]
-struct Page(String);
-
-impl Page {
-    fn head(&mut self, name: &str, kind: &str, help: &str) {
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    }
-
-    /// Writes a metric without labels. It is a counter if its name says so.
-    fn metric(&mut self, name: &str, help: &str, value: &dyn Display) {
-        self.head(name, kind_of(name), help);
-        let _ = writeln!(self.0, "{name} {value}");
-    }
-
-    /// Writes a metric with one label, which has a value for each sample.
-    fn labelled(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &str,
-        samples: &mut dyn Iterator<Item = (&str, String)>,
-    ) {
-        self.head(name, kind_of(name), help);
-        for (of, value) in samples {
-            let _ = writeln!(self.0, "{name}{{{label}=\"{}\"}} {value}", escaped(of));
-        }
-    }
-}
-
-fn kind_of(name: &str) -> &'static str {
-    if name.ends_with("_total") { "counter" } else { "gauge" }
-}
-
-fn flag(is_set: bool) -> String {
-    u8::from(is_set).to_string()
-}
-
 /// Returns all metrics as text.
 pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.settle();
@@ -83,14 +45,51 @@ pub(crate) fn text(server: &mut Server) -> String {
     calls(&server.command_stats, &mut page);
     replication(server, &mut page);
     clocks(&server.shards, &mut page);
-    page.0
+    page.text
 }
 
-fn totals(server: &Server, page: &mut Page) {
-    let Server { shards, global, .. } = server;
-    let lookups = lookups(shards);
+/// A page in the text format of Prometheus. Writing to a string does not fail.
+#[derive(Default)]
+struct Page {
+    text: String,
+    /// The name of the current metric.
+    name: &'static str,
+}
+
+impl Page {
+    /// Begins a metric. It is a counter if its name says so.
+    fn metric(&mut self, name: &'static str, help: &str) -> &mut Self {
+        self.begin(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help)
+    }
+
+    fn begin(&mut self, name: &'static str, kind: &str, help: &str) -> &mut Self {
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        self.name = name;
+        self
+    }
+
+    /// Adds a sample. `suffix` follows the metric's name, and has the labels.
+    fn sample(&mut self, suffix: &str, value: impl Display) {
+        let _ = writeln!(self.text, "{}{suffix} {value}", self.name);
+    }
+
+    /// Adds the sample of a metric without labels.
+    fn value(&mut self, value: impl Display) {
+        self.sample("", value);
+    }
+
+    /// Adds a sample with one label.
+    fn labelled(&mut self, label: &str, of: &str, value: impl Display) {
+        self.sample(&format!("{{{label}=\"{}\"}}", escaped(of)), value);
+    }
+}
+
+fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page) {
     let clients = global.clients.counts();
     let (dropped, disconnected) = global.channels.losses();
+    let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
+    let wal_size = shards.sum(|shard| shard.wal.end() - shard.wal.begin());
+    let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
     let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
     let is_writable = shards.iter().all(|shard| shard.wal.disk().problem().is_none());
     let is_ready = !shards.iter().any(|shard| shard.site.is_loading());
@@ -100,28 +99,20 @@ fn totals(server: &Server, page: &mut Page) {
         ("quipu_connections_total", "Connections accepted", clients.received),
         ("quipu_connections_refused_total", "Connections refused", clients.rejected),
         ("quipu_connected_clients", "Connected clients", global.clients.len() as u64),
-        (
-            "quipu_blocked_clients",
-            "Clients waiting in a blocking command",
-            shards.sum(|shard| shard.requests.blocked_clients() as u64),
-        ),
+        ("quipu_blocked_clients", "Clients waiting in a blocking command", blocked),
         ("quipu_keys", "Keys visible to clients", shards.sum(|shard| shard.site.store.len() as u64)),
         ("quipu_memory_bytes", "Memory in use", shards.first().used_memory(global)),
         ("quipu_memory_limit_bytes", "Maximum memory, or 0 for no limit", global.config.max_memory),
-        ("quipu_keys_found_total", "Keyspace hits of read commands", lookups.found),
-        ("quipu_keys_missed_total", "Keyspace misses of read commands", lookups.missed),
-        ("quipu_keys_expired_total", "Expired keys", lookups.expired),
-        ("quipu_keys_evicted_total", "Keys evicted at the memory limit", lookups.evicted),
+        ("quipu_keys_found_total", "Keyspace hits of read commands", lookups(shards, |it| it.found)),
+        ("quipu_keys_missed_total", "Keyspace misses of read commands", lookups(shards, |it| it.missed)),
+        ("quipu_keys_expired_total", "Expired keys", lookups(shards, |it| it.expired)),
+        ("quipu_keys_evicted_total", "Keys evicted at the memory limit", lookups(shards, |it| it.evicted)),
         ("quipu_evicts", "1 if an eviction policy is set", evicts.into()),
         ("quipu_input_bytes_total", "Bytes received from clients", global.counters.input),
         ("quipu_output_bytes_total", "Bytes sent to clients", global.counters.output),
-        ("quipu_errors_total", "Error replies", server.command_stats.errors()),
+        ("quipu_errors_total", "Error replies", command_stats.errors()),
         ("quipu_starts", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
-        (
-            "quipu_log_bytes",
-            "Size of the write-ahead log",
-            shards.sum(|shard| shard.wal.end() - shard.wal.begin()),
-        ),
+        ("quipu_log_bytes", "Size of the write-ahead log", wal_size),
         ("quipu_log_writable", "1 if the write-ahead log is writable", is_writable.into()),
         ("quipu_ready", "0 while the site is loading a snapshot", is_ready.into()),
         ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", clients.evicted),
@@ -130,127 +121,92 @@ fn totals(server: &Server, page: &mut Page) {
             "Clients disconnected at client-output-buffer-limit",
             clients.over_output_limit,
         ),
-        (
-            "quipu_disk_errors_total",
-            "Failed writes, syncs and snapshots",
-            shards.sum(|shard| shard.wal.disk().errors()),
-        ),
+        ("quipu_disk_errors_total", "Failed writes, syncs and snapshots", disk_errors),
         ("quipu_panics_total", "Commands that panicked", global.counters.panics),
         ("quipu_pubsub_dropped_total", "Messages not delivered to a subscriber or a site", dropped),
         ("quipu_pubsub_disconnected_total", "Subscriptions ended after a possible loss", disconnected),
     ] {
-        page.metric(name, help, &value);
+        page.metric(name, help).value(value);
     }
-    let time = format!("{:.2}", cpu_time("thread-self").iter().sum::<f64>());
-    page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands", &time);
+    page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands")
+        .value(format!("{:.2}", cpu_time("thread-self").iter().sum::<f64>()));
 }
 
 /// Writes the number of calls of each command, their time, and how long the timed ones took.
 fn calls(stats: &CommandStats, page: &mut Page) {
-    const NAME: &str = "quipu_call_duration_seconds";
-    let counts = &mut stats.commands().map(|calls| (calls.name(), calls.count().to_string()));
-    page.labelled("quipu_calls_total", "Calls of a command", "command", counts);
-    let times = &mut stats.commands().map(|calls| (calls.name(), format!("{:.6}", calls.micros() / 1e6)));
-    page.labelled(
-        "quipu_call_seconds_total",
-        "Time spent in a command, estimated from a sample",
-        "command",
-        times,
-    );
-    page.head(NAME, "histogram", "Duration of timed calls: all slow calls, and a sample of the fast ones");
+    page.metric("quipu_calls_total", "Calls of a command");
+    stats.commands().for_each(|calls| page.labelled("command", calls.name(), calls.count()));
+    page.metric("quipu_call_seconds_total", "Time spent in a command, estimated from a sample");
     for calls in stats.commands() {
-        let command = calls.name();
+        page.labelled("command", calls.name(), format!("{:.6}", calls.micros() / 1e6));
+    }
+    let help = "Duration of timed calls: all slow calls, and a sample of the fast ones";
+    page.begin("quipu_call_duration_seconds", "histogram", help);
+    for calls in stats.commands() {
+        let label = format!("command=\"{}\"", calls.name());
         let (timed, seconds) = calls.timed();
         for micros in (0..BUCKETS).map(|at| f64::from(1 << (2 * at))) {
-            let end = micros / 1e6;
-            let _ = writeln!(
-                page.0,
-                "{NAME}_bucket{{command=\"{command}\",le=\"{end}\"}} {}",
-                calls.within(micros)
-            );
+            page.sample(&format!("_bucket{{{label},le=\"{}\"}}", micros / 1e6), calls.within(micros));
         }
-        let _ = writeln!(page.0, "{NAME}_bucket{{command=\"{command}\",le=\"+Inf\"}} {timed}");
-        let _ = writeln!(page.0, "{NAME}_sum{{command=\"{command}\"}} {seconds:.9}");
-        let _ = writeln!(page.0, "{NAME}_count{{command=\"{command}\"}} {timed}");
+        page.sample(&format!("_bucket{{{label},le=\"+Inf\"}}"), timed);
+        page.sample(&format!("_sum{{{label}}}"), format!("{seconds:.9}"));
+        page.sample(&format!("_count{{{label}}}"), timed);
     }
 }
 
 /// Writes the state of the other sites, of the shared log, and of the homes.
 fn replication(server: &Server, page: &mut Page) {
     let members = members(&server.shards);
-    let states = &mut members.iter().map(|member| (&*member.site, flag(member.is_up)));
-    page.labelled("quipu_peer_up", "1 if the site is linked", "site", states);
-    let lags = &mut members.iter().map(|member| (&*member.site, member.lag.to_string()));
-    page.labelled(
-        "quipu_peer_lag_bytes",
-        "Replication lag: bytes that a site has not acknowledged",
-        "site",
-        lags,
-    );
+    page.metric("quipu_peer_up", "1 if the site is linked");
+    members.iter().for_each(|(site, (is_up, _))| page.labelled("site", site, u8::from(*is_up)));
+    page.metric("quipu_peer_lag_bytes", "Replication lag: bytes that a site has not acknowledged");
+    members.iter().for_each(|(site, (_, lag))| page.labelled("site", site, *lag));
     if let Some((is_up, lag)) = shared_log_state(server) {
-        page.metric("quipu_shared_log_up", "1 if the shared log is reachable", &flag(is_up));
-        page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log", &lag);
-        let failures = &server.global.counters.shared_log_failures;
-        page.metric(
-            "quipu_shared_log_failures_total",
-            "Lost or silent connections to the shared log",
-            failures,
-        );
+        page.metric("quipu_shared_log_up", "1 if the shared log is reachable").value(u8::from(is_up));
+        page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log").value(lag);
+        page.metric("quipu_shared_log_failures_total", "Lost or silent connections to the shared log")
+            .value(server.global.counters.shared_log_failures);
     }
-    let homes =
-        &mut home_statuses(&server.shards).into_iter().map(|(site, status)| (site, flag(status == "up")));
-    page.labelled(
-        "quipu_home_up",
-        "0 if a home is unreachable, catching up, or cannot write its log",
-        "site",
-        homes,
-    );
-    page.metric(
-        "quipu_home_missing",
-        "1 if the cluster has several sites and no home",
-        &flag(lacks_home(&server.shards)),
-    );
+    page.metric("quipu_home_up", "0 if a home is unreachable, catching up, or cannot write its log");
+    for (site, status) in home_statuses(&server.shards) {
+        page.labelled("site", site, u8::from(status == "up"));
+    }
+    page.metric("quipu_home_missing", "1 if the cluster has several sites and no home")
+        .value(u8::from(lacks_home(&server.shards)));
 }
 
 fn clocks(shards: &Shards, page: &mut Page) {
     let error = clock_error(shards);
-    page.metric("quipu_clock_ok", "0 while the site ignores its host's clock", &flag(error.is_none()));
-    let skew = error.unwrap_or(0) as f64 / 1000.0;
-    page.metric("quipu_clock_skew_seconds", "Time by which the ignored clock is ahead", &skew);
-    let faults = shards.sum(|shard| shard.site.clock().faults);
-    page.metric("quipu_clock_faults_total", "Times that the host's clock was found wrong", &faults);
-    let peers = peer_clocks(shards);
-    let peers = &mut peers.iter().map(|(name, is_wrong)| (name.as_str(), flag(!is_wrong)));
-    page.labelled("quipu_peer_clock_ok", "0 if the clock of a linked site is wrong", "site", peers);
+    page.metric("quipu_clock_ok", "0 while the site ignores its host's clock")
+        .value(u8::from(error.is_none()));
+    page.metric("quipu_clock_skew_seconds", "Time by which the ignored clock is ahead")
+        .value(error.unwrap_or(0) as f64 / 1000.0);
+    page.metric("quipu_clock_faults_total", "Times that the host's clock was found wrong")
+        .value(shards.sum(|shard| shard.site.clock().faults));
+    page.metric("quipu_peer_clock_ok", "0 if the clock of a linked site is wrong");
+    for (site, is_wrong) in peer_clocks(shards) {
+        page.labelled("site", site.as_str(), u8::from(!is_wrong));
+    }
 }
 
-/// Another site. A member that was not linked since the start may lack the whole log.
-struct Member {
-    site: String,
-    is_up: bool,
-    lag: u64,
-}
-
-/// Returns the other sites. Of several ranges, the worst state counts.
-fn members(shards: &Shards) -> Vec<Member> {
-    let mut all: SmallMap<String, Member> = SmallMap::new();
-    // A server that only reads needs no links.
-    for shard in shards.iter().filter(|shard| !shard.site.only_reads()) {
-        let (begin, end, own) = (shard.wal.begin(), shard.wal.end(), shard.site.name());
-        for name in shard.site.members().into_keys().filter(|name| name != own.as_str()) {
-            let peer = shard.site.peer(name.as_str().into());
-            let known = peer.map_or(begin, |peer| peer.known().max(begin));
-            let (is_up, lag) = (peer.is_some_and(Peer::is_linked), end - known.min(end));
-            let new = || Member { site: name.clone(), is_up, lag };
-            let member = all.get_or_insert_with(name.clone(), new);
-            (member.is_up, member.lag) = (member.is_up && is_up, member.lag.max(lag));
+/// Returns the other sites, each with true if it is linked, and with its lag in bytes. Of several ranges, the worst state counts.
+fn members(shards: &Shards) -> SmallMap<String, (bool, u64)> {
+    let mut all = SmallMap::new();
+    // A read replica needs no links.
+    for Shard { site, wal, .. } in shards.iter().filter(|shard| !shard.site.only_reads()) {
+        for name in site.members().into_keys().filter(|name| name != site.name().as_str()) {
+            let peer = site.peer(name.as_str().into());
+            let (is_up, lag) = all.get_or_insert_with(name, || (true, 0));
+            *is_up &= peer.is_some_and(Peer::is_linked);
+            // A member that was not linked since the start may lack the whole WAL.
+            *lag = wal.end().saturating_sub(peer.map_or(0, Peer::known).max(wal.begin())).max(*lag);
         }
     }
-    all.into_values().collect()
+    all
 }
 
 /// Escapes the value of a label.
-pub(crate) fn escaped(value: &str) -> String {
+fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
