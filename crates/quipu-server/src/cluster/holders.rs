@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use quipu_store::ordered;
 
 /// A server with the ranges that it serves. Servers tell it each other in this form.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) host: String,
     pub(crate) port: u16,
@@ -62,7 +62,6 @@ impl Holders {
         self.0.iter_mut().filter_map(|known| known.heard.as_mut()).for_each(|heard| *heard = now);
     }
 
-    /// Returns all servers.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
         self.0.iter().map(|known| &known.holder)
     }
@@ -78,14 +77,7 @@ mod tests {
     use super::*;
 
     fn holder(host: &str, ranges: &[u16]) -> Holder {
-        Holder {
-            host: host.to_owned(),
-            port: 7000,
-            tls_port: None,
-            ranges: ranges.to_vec(),
-            held: Vec::new(),
-            count: 3,
-        }
+        Holder { host: host.to_owned(), port: 7000, ranges: ranges.to_vec(), ..Holder::default() }
     }
 
     #[test]
@@ -98,15 +90,12 @@ mod tests {
         map.hear(holder("paris", &[1, 2]), true, Some(1));
         map.hear(holder("berlin", &[0, 1]), false, Some(9));
         map.hear(holder("tokyo", &[0]), false, None);
-        assert_eq!(
-            (hosts(&map, 0), hosts(&map, 1)),
-            ("berlin tokyo".to_owned(), "paris berlin oslo".to_owned())
-        );
+        assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "paris berlin oslo"]);
         map.forget_silent(5);
         assert_eq!(hosts(&map, 1), "berlin oslo");
         map.refresh(20);
         map.forget_silent(20);
         map.hear(holder("oslo", &[]), false, Some(21));
-        assert_eq!((hosts(&map, 0), hosts(&map, 1)), ("berlin tokyo".to_owned(), "berlin".to_owned()));
+        assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "berlin"]);
     }
 }

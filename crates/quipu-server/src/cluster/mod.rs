@@ -26,7 +26,6 @@ const SILENCE: u64 = 3000;
 
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
-    count: u16,
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Holders,
@@ -72,7 +71,6 @@ impl Ranges {
             map.hear(neighbour, true, (!is_silent).then(steady));
         }
         Self {
-            count: holding.count,
             me,
             map,
             echo: steady(),
@@ -83,16 +81,8 @@ impl Ranges {
         }
     }
 
-    /// Returns a range by its number.
     pub(crate) const fn range(&self, number: u16) -> Range {
-        Range { number, count: self.count }
-    }
-
-    /// Takes all known servers for alive, after a time in which none could be heard.
-    fn refresh(&mut self) {
-        if self.is_unheard() {
-            self.map.refresh(steady());
-        }
+        Range { number, count: self.me.count }
     }
 
     /// Returns true if the notices of this server do not arrive.
@@ -103,7 +93,8 @@ impl Ranges {
     /// Notes the ranges whose content this server has, and returns what it says about itself. Forgets the silent servers.
     pub(crate) fn notice(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
         ranges.retain(|range| !self.leaving.contains(range));
-        (self.me.ranges, self.me.held) = (ranges, held);
+        self.me.ranges = ranges;
+        self.me.held = held;
         self.map.hear(self.me.clone(), true, None);
         self.map.forget_silent(self.echo.saturating_sub(SILENCE));
         // Texts and numbers can always be written.
@@ -114,11 +105,14 @@ impl Ranges {
     pub(crate) fn hear(&mut self, notice: &[u8], relay: &mut Relay) -> Option<u16> {
         // A later release may say something else.
         let holder = serde_json::from_slice::<Holder>(notice).ok()?;
-        if holder.count != self.count {
+        if holder.count != self.me.count {
             return Some(holder.count);
         }
         if holder.address() == self.me.address() {
-            self.refresh();
+            // While no announcement arrived, the silence of the others said nothing.
+            if self.is_unheard() {
+                self.map.refresh(steady());
+            }
             self.echo = steady();
         } else {
             let is_near = holder.host == self.me.host;
@@ -164,7 +158,7 @@ impl Ranges {
         held: &[u16],
         can_move: bool,
     ) -> Result<(), &'static str> {
-        if wanted.iter().any(|range| *range >= self.count) {
+        if wanted.iter().any(|range| *range >= self.me.count) {
             return Err("there is no such range");
         }
         if !can_move && wanted != held {

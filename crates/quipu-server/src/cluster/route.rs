@@ -24,17 +24,6 @@ pub(crate) struct Node {
 }
 
 impl Ranges {
-    /// Returns the server to which a client with keys of a range is sent, or an error. `None` if it can stay.
-    fn redirect(&self, range: u16, is_here: bool) -> Result<Option<&Holder>, &'static str> {
-        if is_here && self.me.ranges.contains(&range) {
-            return Ok(None);
-        }
-        match self.other_holder(range) {
-            None if !is_here || self.giving == Some(range) => Err("CLUSTERDOWN Hash slot not served"),
-            holder => Ok(holder),
-        }
-    }
-
     /// Returns the error for keys that do not belong together, or not to this server.
     pub(crate) fn misplaced<'a>(
         &self,
@@ -48,20 +37,22 @@ impl Ranges {
             return Some(CROSS_SLOT.to_owned());
         }
         let range = self.range(0).of_slot(slot).number;
-        let holder = match self.redirect(range, holds(range)) {
-            Ok(holder) => holder?,
-            Err(problem) => return Some(problem.to_owned()),
-        };
-        let Node { host, port, .. } = self.node(holder, client);
-        Some(format!("MOVED {slot} {host}:{port}"))
+        let is_here = holds(range);
+        if is_here && self.me.ranges.contains(&range) {
+            return None;
+        }
+        match self.other_holder(range).map(|holder| self.node(holder, client)) {
+            Some(Node { host, port, .. }) => Some(format!("MOVED {slot} {host}:{port}")),
+            None if is_here && self.giving != Some(range) => None,
+            None => Some("CLUSTERDOWN Hash slot not served".to_owned()),
+        }
     }
 
     /// Returns the ranges that have servers, each with these.
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
-        let of = |range: Range| {
-            self.map.holders(range.number).map(|holder| self.node(holder, client)).collect::<Vec<_>>()
-        };
-        let all = self.range(0).all().map(|range| (range, of(range)));
+        let nodes =
+            |range| self.map.holders(range).map(|holder| self.node(holder, client)).collect::<Vec<_>>();
+        let all = self.range(0).all().map(|range| (range, nodes(range.number)));
         all.filter(|(_, nodes)| !nodes.is_empty()).collect()
     }
 

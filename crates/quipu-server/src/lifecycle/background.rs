@@ -10,7 +10,6 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use super::range_moves;
 use super::start::OpenedShard;
-use crate::logging::Level;
 use crate::net::tls::modification_times;
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, shared_log};
@@ -184,7 +183,7 @@ async fn reload_certificates(server: ServerHandle) {
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. The next file may complete the change.
         if std::mem::replace(&mut seen, times) != times && server.reload_certificates().is_ok() {
-            server.global.logger.log(Level::Notice, "TLS: the certificates were reloaded");
+            server.global.logger.notice("TLS: the certificates were reloaded");
         }
     }
 }

@@ -14,7 +14,6 @@ use crate::cluster::Ranges;
 use crate::config::Config;
 use crate::config::network::SharedLog;
 use crate::lifecycle::{start, stop};
-use crate::logging::Level;
 use crate::replication::{discovery, shared_log};
 use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
@@ -50,11 +49,7 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, Join
                     catch_up(&ShardHandle::new(&server, range)).await;
                 }
                 Err(error) => {
-                    server
-                        .borrow()
-                        .global
-                        .logger
-                        .log(Level::Warning, format!("cannot take range {range}: {error}"));
+                    server.borrow().global.logger.warn(format!("cannot take range {range}: {error}"));
                     change_ranges(&server, |ranges| ranges.cancel(range));
                 }
             },
@@ -101,9 +96,8 @@ fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
     let take = ranges.wanted().iter().copied().find(|range| !shards.holds(*range)).map(RangeMove::Take);
     let is_over = |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
-    take.or_else(|| {
-        shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several()).map(RangeMove::Give)
-    })
+    let give = shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several());
+    take.or(give.map(RangeMove::Give))
 }
 
 /// Saves the ranges with which the next start begins.
@@ -138,7 +132,7 @@ async fn catch_up(shard: &ShardHandle) {
     wait_for_script(server).await;
     server.borrow_mut().share_with(shard.range());
     if let Ok(shard) = shard.get() {
-        shard.logger.log(Level::Notice, "this server has it now");
+        shard.logger.notice("this server has it now");
     }
 }
 
@@ -164,7 +158,7 @@ async fn give(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) ->
 /// Ends a shard whose changes all are at another site.
 async fn close(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     shared_log::leave(shard).await?;
-    shard.get()?.logger.log(Level::Notice, "this server has released it");
+    shard.get()?.logger.notice("this server has released it");
     let disk = shard.get()?.wal.disk().clone();
     let directory = shard.get()?.directory().to_owned();
     disk.finish().await;
@@ -177,10 +171,10 @@ async fn close(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -
     server.remove_shard(range);
     let Global { config, logger, .. } = &server.global;
     if let Err(error) = save_held(config, &server.shards.ranges()) {
-        logger.log(Level::Warning, format!("the next start holds range {range} again: {error}"));
+        logger.warn(format!("the next start holds range {range} again: {error}"));
     } else if let Err(error) = std::fs::remove_dir_all(&directory) {
         // If the range returns, it comes from the others.
-        logger.log(Level::Warning, format!("cannot remove `{}`: {error}", directory.display()));
+        logger.warn(format!("cannot remove `{}`: {error}", directory.display()));
     }
     Ok(())
 }

@@ -46,16 +46,9 @@ pub(crate) fn open_all(
         holding.forget_earlier(&config.data);
         holding.held(&config.data, holding.place)
     });
-    let Some((first, rest)) = held.split_first() else { return Ok(None) };
-    let (shard, opened) = open(config, port, *first, logger, notes)?;
-    let mut shards = Shards::new(shard);
-    let mut all = vec![opened];
-    for range in rest {
-        let (shard, opened) = open(config, port, *range, logger, notes)?;
-        shards.add(shard);
-        all.push(opened);
-    }
-    Ok(Some((shards, all)))
+    let all = held.into_iter().map(|range| open(config, port, range, logger, notes));
+    let (shards, opened) = all.collect::<Result<_, _>>()?;
+    Ok(Shards::new(shards).zip(Some(opened)))
 }
 
 /// Reads a range, or all keys, from its directory.
@@ -70,8 +63,8 @@ pub(crate) fn open(
     let Recovered { mut content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes: found } =
         recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
-    let refused = |reason| StartError::Data { path: directory.clone(), error: std::io::Error::other(reason) };
-    notes.extend(content.store.check_starts().map_err(refused)?);
+    let failed = |error| StartError::Data { path: directory.clone(), error };
+    notes.extend(content.store.check_starts().map_err(std::io::Error::other).map_err(failed)?);
     content.store.set_time(clock::wall());
     if config.ranges.is_some() {
         content.store.set_range();
@@ -101,8 +94,7 @@ pub(crate) fn open(
     }
     if is_new && !machine.is_loading() {
         // The founder of a cluster lacks nothing.
-        mark_behind(&Directory(directory.clone()), false)
-            .map_err(|error| StartError::Data { path: directory.clone(), error })?;
+        mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind && !leaves {
         machine.note_behind();
     }
@@ -131,10 +123,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
     Settings {
-        address: match &config.shared_log {
-            Some(log) => log.address_of(site, &direct),
-            None => direct,
-        },
+        address: config.shared_log.as_ref().map(|log| log.address_of(site, &direct)).unwrap_or(direct),
         peers: config.peers.clone(),
         cluster: NonZeroU64::new(fastrand::u64(1..))
             .filter(|_| config.peers.is_empty() && config.shared_log.is_none()),

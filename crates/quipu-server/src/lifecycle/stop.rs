@@ -12,7 +12,6 @@ use quipu_site::{Site, Wal};
 use tokio::time::sleep;
 
 use crate::cluster::Ranges;
-use crate::logging::Level;
 use crate::registry::buffers::Buffer;
 use crate::replication::handshake::close_all;
 use crate::replication::{discovery, shared_log};
@@ -48,6 +47,7 @@ const ORPHANS: &str = "open-requests";
 /// Cells of keys that are searched for stocks without a break.
 const CELLS: u32 = 10_000;
 
+const UNDRAINED: &str = "the next start puts back the elements of pops, but other replies are lost";
 const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
@@ -93,7 +93,7 @@ pub(super) async fn hand_on(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     if !shard.poll_until(HAND_OVER, &mut is_over).await {
         let shard = shard.get()?;
         let names = behind(&shard.site).join(", ");
-        shard.logger.log(Level::Warning, format!("the latest changes of this site have not reached {names}"));
+        shard.logger.warn(format!("the latest changes of this site have not reached {names}"));
     }
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
@@ -110,7 +110,8 @@ async fn send_clients_away(server: &ServerHandle) -> bool {
         return false;
     }
     discovery::announce_now(server).await;
-    let (begin, mut commands) = (clock::instant(), u64::MAX);
+    let begin = clock::instant();
+    let mut commands = u64::MAX;
     while begin.elapsed() < LEAVING {
         let now = server.borrow().global.counters.commands;
         if std::mem::replace(&mut commands, now) == now {
@@ -143,16 +144,13 @@ async fn wind_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
     if !drain(&shard, has_replacement).await? {
         let shard = shard.get()?;
         let count = shard.site.undrained_requests().count();
-        let problem = format!(
-            "the home has not answered {count} requests: the next start puts back the elements of pops, but other replies are lost"
-        );
-        shard.logger.log(Level::Warning, problem);
+        shard.logger.warn(format!("the home has not answered {count} requests: {UNDRAINED}"));
     }
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
     while has_replacement && !give_stocks_away(&shard).await? {
         if begin.elapsed() >= LEAVING {
-            shard.get()?.logger.log(Level::Warning, STOCKS_STAY);
+            shard.get()?.logger.warn(STOCKS_STAY);
             break;
         }
         sleep(QUIET).await;
@@ -178,11 +176,7 @@ async fn close_clients(server: &ServerHandle) {
         remaining == 0 || server.shards.first().wal.disk().has_problem()
     };
     if !poll_until(FLUSH_TIMEOUT, &mut is_over).await {
-        server
-            .borrow()
-            .global
-            .logger
-            .log(Level::Warning, format!("{remaining} clients have not read their last replies"));
+        server.borrow().global.logger.warn(format!("{remaining} clients have not read their last replies"));
     }
 }
 
@@ -194,21 +188,18 @@ fn load_orphans(shard: &mut Shard) {
         Err(error) if error.kind() == ErrorKind::NotFound => return,
         Err(error) => error.to_string(),
     };
-    shard.logger.log(Level::Warning, format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
+    shard.logger.warn(format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
 }
 
 /// Saves the requests that have no result, or removes the file if there are none.
 fn save_orphans(shard: &Shard) {
     let directory = Directory(shard.directory().to_owned());
-    let saved = shard.site.save_orphans().map_or_else(
-        || directory.remove(ORPHANS),
-        |bytes| {
-            let file = directory.create(ORPHANS)?;
-            file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
-        },
-    );
-    if let Err(error) = saved {
-        shard.logger.log(Level::Warning, format!("cannot write `{ORPHANS}`: {error}"));
+    let save = |bytes: Vec<u8>| {
+        let file = directory.create(ORPHANS)?;
+        file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
+    };
+    if let Err(error) = shard.site.save_orphans().map_or_else(|| directory.remove(ORPHANS), save) {
+        shard.logger.warn(format!("cannot write `{ORPHANS}`: {error}"));
     }
 }
 
@@ -224,12 +215,8 @@ async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
 
 /// Commits a shard's changes, and waits until the disk has them. A shard that has moved away has none.
 pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
-    let Ok(disk) = shard.with(|shard, global| {
-        shard.commit(global);
-        shard.wal.disk().clone()
-    }) else {
-        return Ok(());
-    };
+    _ = shard.with(Shard::commit);
+    let Ok(disk) = shard.get().map(|shard| shard.wal.disk().clone()) else { return Ok(()) };
     if disk.finish().await { Ok(()) } else { shard.get().map_or(Ok(()), |shard| Err(shard.unsaved())) }
 }
 
@@ -257,7 +244,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
             shards.iter().map(|shard| spawn(wind_down(shard.clone(), has_replacement))).collect();
         for task in tasks {
             if let Err(error) = task.await {
-                server.borrow().global.logger.log(Level::Warning, format!("the stop is incomplete: {error}"));
+                server.borrow().global.logger.warn(format!("the stop is incomplete: {error}"));
             }
         }
         close_clients(server).await;

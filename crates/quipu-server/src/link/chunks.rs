@@ -13,6 +13,8 @@ const MAX_MESSAGE: u64 = 16 << 30;
 
 /// The number of bytes that identify a frame. They include its length, its author and its first change.
 const PREFIX: usize = 128;
+/// The time for which the beginning of an interrupted frame is kept, in milliseconds.
+const RESUME_TIMEOUT: u64 = 60_000;
 
 /// The incomplete messages from one site.
 #[derive(Default)]
@@ -59,8 +61,11 @@ impl Chunks {
         Some(Signal::Resume { prefix, received: self.interrupted.len() as u64 })
     }
 
-    pub(crate) fn drop_interrupted(&mut self) {
-        self.interrupted = Vec::new();
+    /// Drops the interrupted frame if the link began or ended too many milliseconds ago.
+    pub(crate) fn expire(&mut self, age: u64) {
+        if age >= RESUME_TIMEOUT {
+            self.interrupted = Vec::new();
+        }
     }
 
     pub(crate) fn memory(&self) -> usize {

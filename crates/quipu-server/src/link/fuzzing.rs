@@ -9,7 +9,8 @@ const MAX_LENGTH: u64 = 1 << 16;
 
 /// Handles bytes as a sequence of signals without their tags. Panics if an invariant does not hold.
 pub(crate) fn feed_signals(mut bytes: &[u8]) {
-    let (mut chunks, mut missed) = (Chunks::default(), Missed::default());
+    let mut chunks = Chunks::default();
+    let mut missed = Missed::default();
     while let Ok((signal, rest)) = postcard::take_from_bytes::<Signal<'_>>(bytes) {
         bytes = rest;
         let encoded = signal.encode();

@@ -18,11 +18,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
-use quipu_site::{Message, Site};
+use quipu_site::{Hello, Message, Site};
 use tokio::sync::Notify;
 
 use crate::clock::steady;
-use crate::logging::{Level, Logger};
+use crate::logging::Logger;
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::Pressure;
 use state::{EndedLink, Link};
@@ -73,18 +73,12 @@ impl Links {
         Rc::strong_count(&self.connections) > 1
     }
 
-    /// Adds a link to a site that reads formats up to `newest`. Returns the notification for its writer.
-    pub(crate) fn add(
-        &mut self,
-        name: NodeName,
-        newest: u8,
-        is_encrypted: bool,
-        channels: &Channels,
-    ) -> Rc<Notify> {
-        let link = Link::new(newest, is_encrypted, self.ended.remove(&name), channels);
-        let waker = link.waker();
-        self.active.insert(name, link);
-        waker
+    /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
+    pub(crate) fn add(&mut self, theirs: &Hello, is_encrypted: bool, channels: &Channels) -> Rc<Notify> {
+        let name = NodeName::new(&theirs.site);
+        let previous = self.ended.remove(&name).unwrap_or_default();
+        let link = Link::new(theirs.formats.1, is_encrypted, previous, channels);
+        self.active.entry(name).insert_entry(link).get().waker()
     }
 
     pub(crate) fn remove(&mut self, name: NodeName, channels: &Channels) {
@@ -98,7 +92,7 @@ impl Links {
         let now = steady();
         for (name, link) in &mut self.active {
             if link.tick(now) {
-                logger.log(Level::Warning, format!("link to {name}: {STALLED}"));
+                logger.warn(format!("link to {name}: {STALLED}"));
             }
         }
         self.ended.values_mut().for_each(|ended| ended.tick(now));
@@ -125,7 +119,7 @@ impl Links {
     /// Returns true if some queues are full, and their sites have no subscribers of a channel.
     pub(crate) fn bypasses_full_queues(&self, channel: &[u8]) -> bool {
         let mut full = self.all().filter(|link| link.pressure().is_full).peekable();
-        full.peek().is_some() && full.all(|link| !link.subscribers().may_receive(channel))
+        full.peek().is_some() && full.all(|link| !link.subscribers.may_receive(channel))
     }
 
     /// Sends a published message to the other sites.

@@ -74,10 +74,8 @@ impl SendQueues {
 
     /// Returns the memory of the messages of at most one chunk, except Pub/Sub.
     pub(crate) fn small_memory(&self) -> usize {
-        [Class::Heartbeat, Class::Request, Class::Data]
-            .map(|class| self.by_class[class as usize].small)
-            .iter()
-            .sum()
+        self.by_class.iter().map(|queue| queue.small).sum::<usize>()
+            - self.by_class[Class::PubSub as usize].small
     }
 
     /// Skips the first `received` bytes of the frame that begins with `prefix`, when its turn comes.
@@ -93,7 +91,8 @@ impl SendQueues {
         }
         let end = batch.len().saturating_add(room);
         while batch.len() < end && !self.is_empty() {
-            let (class, end_of_turn) = (SHARING[self.turn], batch.len() + CHUNK);
+            let class = SHARING[self.turn];
+            let end_of_turn = batch.len() + CHUNK;
             self.turn = (self.turn + 1) % SHARING.len();
             while batch.len() < end_of_turn && self.has(class) {
                 batch = self.append(class, batch, position)?;
@@ -130,7 +129,8 @@ impl SendQueues {
             };
             let offset = self.resume.take_if(is_known).map_or(queue.offset, |(_, received)| received);
             queue.offset = message.len().min(offset + CHUNK);
-            let (length, bytes) = (message.len() as u64, Bytes::new(&message[offset..queue.offset]));
+            let length = message.len() as u64;
+            let bytes = Bytes::new(&message[offset..queue.offset]);
             let chunk = Signal::Chunk { class: class as u8, offset: offset as u64, length, bytes };
             let batch = frame(batch, &chunk.encode())?;
             if queue.offset < message.len() {

@@ -17,7 +17,7 @@ use crate::net::framing::{damaged, frame, link_error};
 use crate::net::signal::{SIGNALS, Signal};
 use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::{BUSY, FULL, MAX_QUEUE, Pressure};
-use crate::pubsub::missed::Missed;
+use crate::pubsub::missed::{Missed, is_published};
 
 /// Longest time between two heartbeats.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,13 +38,11 @@ const MAX_WHOLE: usize = 1 << 30;
 /// The time without an acknowledgement after which publishers no longer wait for a link, in milliseconds.
 const STALL_TIMEOUT: u64 = 6000;
 
-/// The time for which the beginning of an interrupted frame is kept, in milliseconds.
-const RESUME_TIMEOUT: u64 = 60_000;
-
 /// A connection to another site.
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[derive(Default)]
 pub(crate) struct Link {
-    subscribers: Subscribers,
+    pub(crate) subscribers: Subscribers,
     is_encrypted: bool,
     /// False if the other site has said that it does not evict keys.
     may_evict: bool,
@@ -74,6 +72,7 @@ pub(crate) struct Link {
 }
 
 /// The part of a link that outlasts its connection.
+#[derive(Default)]
 pub(super) struct EndedLink {
     /// The subscribers that the site last reported.
     subscribers: Subscribers,
@@ -114,39 +113,24 @@ pub(crate) enum Received {
 
 impl Link {
     /// Begins a link to a site that reads formats up to `newest`.
-    pub(super) fn new(
-        newest: u8,
-        is_encrypted: bool,
-        previous: Option<EndedLink>,
-        channels: &Channels,
-    ) -> Self {
+    pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink, channels: &Channels) -> Self {
         let has_signals = newest >= SIGNALS;
-        let (missed, chunks) =
-            previous.filter(|_| has_signals).map(|ended| (ended.missed, ended.chunks)).unwrap_or_default();
+        let EndedLink { missed, chunks, .. } = if has_signals { previous } else { EndedLink::default() };
         let mut queues = SendQueues::new(has_signals);
         if let Some(resume) = chunks.resume() {
             queues.push(Class::Heartbeat, resume.encode());
         }
-        let now = steady();
         Self {
             subscribers: Subscribers::new(channels, newest),
             is_encrypted,
             may_evict: true,
-            end: None,
             has_signals,
             queues,
-            window: Window::new(now),
+            window: Window::new(steady()),
             chunks,
             missed,
-            writing: 0,
-            received: 0,
-            acknowledged: 0,
-            offered: 0,
-            wake: Rc::default(),
-            is_stalled: false,
-            is_overloaded: false,
-            is_closing: false,
-            since: now,
+            since: steady(),
+            ..Self::default()
         }
     }
 
@@ -174,16 +158,8 @@ impl Link {
         self.may_evict
     }
 
-    pub(crate) const fn subscribers(&self) -> &Subscribers {
-        &self.subscribers
-    }
-
-    pub(crate) const fn subscribers_mut(&mut self) -> &mut Subscribers {
-        &mut self.subscribers
-    }
-
     /// Returns the notification that there is something to write.
-    pub(crate) fn waker(&self) -> Rc<Notify> {
+    pub(super) fn waker(&self) -> Rc<Notify> {
         Rc::clone(&self.wake)
     }
 
@@ -218,9 +194,7 @@ impl Link {
         if self.queues.small_memory() > MAX_SMALL {
             self.fail("the site does not read its messages");
         }
-        if now - self.since >= RESUME_TIMEOUT {
-            self.chunks.drop_interrupted();
-        }
+        self.chunks.expire(now.saturating_sub(self.since));
         let is_stalled = self.window.stalled_for(now) >= STALL_TIMEOUT;
         !std::mem::replace(&mut self.is_stalled, is_stalled) && is_stalled
     }
@@ -285,10 +259,7 @@ impl Link {
 
     /// Returns the number of published messages that the site has not acknowledged.
     pub(crate) fn undelivered(&self) -> usize {
-        self.queues
-            .undelivered()
-            .filter(|message| matches!(Message::decode(message), Some(Message::Published { .. })))
-            .count()
+        self.queues.undelivered().filter(|message| is_published(message)).count()
     }
 
     /// Returns the number of bytes that may be sent now.
@@ -306,10 +277,8 @@ impl Link {
         self.offered = now;
         // The site's first messages say what it already has.
         let is_new = self.has_signals && self.received == 0;
-        Backlog {
-            has_data: is_new || self.queues.has(Class::Data),
-            has_requests: self.queues.has(Class::Request),
-        }
+        let has_data = is_new || self.queues.has(Class::Data);
+        Backlog { has_data, has_requests: self.queues.has(Class::Request) }
     }
 
     /// Takes all heartbeats and about `room` bytes of other messages.
@@ -333,10 +302,8 @@ impl Link {
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
         if self.has_signals {
             self.acknowledged = self.received;
-            bytes = frame(
-                bytes,
-                &Signal::Ack { received: self.received, is_overloaded, is_busy, may_evict }.encode(),
-            )?;
+            let ack = Signal::Ack { received: self.received, is_overloaded, is_busy, may_evict };
+            bytes = frame(bytes, &ack.encode())?;
         }
         self.window.send(bytes.len(), now);
         self.writing = bytes.capacity();
@@ -440,9 +407,7 @@ impl EndedLink {
 
     /// Drops an interrupted frame that is too old.
     pub(super) fn tick(&mut self, now: u64) {
-        if now - self.since >= RESUME_TIMEOUT {
-            self.chunks.drop_interrupted();
-        }
+        self.chunks.expire(now.saturating_sub(self.since));
     }
 
     /// Forgets the subscribers of a site that is no longer a member.

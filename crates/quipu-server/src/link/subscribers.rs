@@ -21,6 +21,7 @@ const NAME: usize = 64;
 type Name = (bool, Vec<u8>);
 
 /// The subscribers that the two sites of a link know of.
+#[derive(Default)]
 pub(crate) struct Subscribers {
     /// The numbers at the other site.
     theirs: BTreeMap<Name, u64>,
@@ -32,7 +33,8 @@ pub(crate) struct Subscribers {
 impl Subscribers {
     /// Returns the state of a new link to a site that reads formats up to `newest`.
     pub(crate) fn new(channels: &Channels, newest: u8) -> Self {
-        let untold = (newest >= TOLD).then(|| ordered::collect(channels.all().map(|name| (name, true))));
+        let names = channels.all().map(|(is_pattern, name)| ((is_pattern, name.to_vec()), true));
+        let untold = (newest >= TOLD).then(|| ordered::collect(names));
         Self { theirs: BTreeMap::new(), untold }
     }
 
@@ -44,7 +46,8 @@ impl Subscribers {
     /// Returns the next message with changed numbers, if there are any.
     pub(crate) fn message(&mut self, channels: &Channels) -> Option<Vec<u8>> {
         let untold = self.untold.as_mut().filter(|untold| !untold.is_empty())?;
-        let (mut names, mut size) = (Vec::new(), 0);
+        let mut names = Vec::new();
+        let mut size = 0;
         while size < FULL
             && let Some((name, _)) = untold.pop_first()
         {

@@ -35,7 +35,8 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
 
 #[test]
 fn small_messages_overtake_large_ones_of_other_classes() {
-    let (mut queues, mut chunks) = (SendQueues::new(true), Chunks::default());
+    let mut queues = SendQueues::new(true);
+    let mut chunks = Chunks::default();
     let messages =
         [frame(20 * CHUNK), frame(1), published(b"a", 10 * CHUNK), Message::Stuck.encode(), vec![0]];
     for message in &messages {
@@ -55,14 +56,16 @@ fn small_messages_overtake_large_ones_of_other_classes() {
 
 #[test]
 fn an_earlier_release_gets_whole_messages() {
-    let (mut queues, message) = (SendQueues::new(false), frame(3 * CHUNK));
+    let mut queues = SendQueues::new(false);
+    let message = frame(3 * CHUNK);
     queues.push(Class::Data, message.clone());
     assert_eq!(queues.take(1, 0).unwrap()[4..], message);
 }
 
 #[test]
 fn a_frame_crosses_links_that_each_carry_only_a_part() {
-    let (mut chunks, message) = (Chunks::default(), frame(20 * CHUNK));
+    let mut chunks = Chunks::default();
+    let message = frame(20 * CHUNK);
     let arrived = (0..10).find_map(|_| {
         let mut queues = SendQueues::new(true);
         if let Some(Signal::Resume { prefix, received }) = chunks.resume() {
@@ -87,7 +90,8 @@ fn chunks_that_do_not_fit_are_refused() {
 
 #[test]
 fn unacknowledged_messages_and_notices_count_as_missed() {
-    let (mut queues, mut missed) = (SendQueues::new(true), Missed::default());
+    let mut queues = SendQueues::new(true);
+    let mut missed = Missed::default();
     queues.push(Class::PubSub, published(b"acked", 1));
     let position = queues.take(CHUNK, 0).unwrap().len() as u64;
     missed.note(b"noticed", 1);

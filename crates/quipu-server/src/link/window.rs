@@ -14,6 +14,7 @@ const MAX_WINDOW: u64 = 32 << 20;
 const SLACK: u64 = 200;
 
 /// The bytes in flight in one direction. Times are those of the steady clock, in milliseconds.
+#[derive(Default)]
 pub(crate) struct Window {
     sent: u64,
     acked: u64,
@@ -26,15 +27,8 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    pub(crate) const fn new(now: u64) -> Self {
-        Self {
-            sent: 0,
-            acked: 0,
-            history: VecDeque::new(),
-            probe: None,
-            min_round_trip: None,
-            last_progress: now,
-        }
+    pub(crate) fn new(now: u64) -> Self {
+        Self { last_progress: now, ..Self::default() }
     }
 
     /// Returns the number of bytes sent since the handshake.
@@ -71,7 +65,8 @@ impl Window {
         }
         self.trim(now);
         self.history.push_back((now, self.acked));
-        (self.acked, self.last_progress) = (received, now);
+        self.acked = received;
+        self.last_progress = now;
     }
 
     fn trim(&mut self, now: u64) {

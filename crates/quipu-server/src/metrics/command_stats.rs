@@ -115,7 +115,8 @@ impl CommandStats {
 
     /// Notes how long a call took.
     pub(crate) fn time(&mut self, command: &'static CommandSpec, took: Duration) {
-        let (are_kept, nanos) = (self.durations.are_kept, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
+        let are_kept = self.durations.are_kept;
+        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let calls = self.of(command);
         // The call may have reset the counts.
         calls.count = calls.count.max(1);
@@ -263,7 +264,8 @@ mod tests {
 
     #[test]
     fn commands_show_calls_times_and_errors() {
-        let (mut usage, get) = (CommandStats::default(), CommandSpec::find(&[b"GET"]).unwrap());
+        let mut usage = CommandStats::default();
+        let get = CommandSpec::find(&[b"GET"]).unwrap();
         for micros in 1..=1000 {
             usage.count(get);
             usage.time(get, Duration::from_micros(micros));

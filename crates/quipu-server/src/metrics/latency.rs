@@ -125,17 +125,12 @@ impl Latency {
             };
         }
         let mut text = String::new();
-        for (name, event) in self.events() {
-            let (count, sum) =
-                (event.samples.len() as u64, event.samples.iter().map(|(_, millis)| millis).sum::<u64>());
+        for (name, event @ LatencyEvent { max, .. }) in self.events() {
+            let count = event.samples.len() as u64;
+            let mean = event.samples.iter().map(|(_, millis)| millis).sum::<u64>() / count.max(1);
             let advice = EVENTS.iter().find(|(known, _)| *known == name).map_or("", |(_, advice)| advice);
             // Writing to a string does not fail.
-            let _ = writeln!(
-                text,
-                "{name}: {count} times, {} ms on average, {} ms at most. {advice}",
-                sum / count.max(1),
-                event.max
-            );
+            let _ = writeln!(text, "{name}: {count} times, {mean} ms on average, {max} ms at most. {advice}");
         }
         text
     }
@@ -156,7 +151,8 @@ impl LatencyEvent {
         let samples: Vec<_> =
             self.samples.iter().skip(self.samples.len().saturating_sub(COLUMNS)).copied().collect();
         let durations = || samples.iter().map(|(_, millis)| *millis);
-        let (low, high) = (durations().min().unwrap_or(0), durations().max().unwrap_or(0));
+        let low = durations().min().unwrap_or(0);
+        let high = durations().max().unwrap_or(0);
         let mut text = String::new();
         writeln!(text, "{name} - high {high} ms, low {low} ms (all time high {} ms)", self.max)?;
         writeln!(text, "{}", "-".repeat(COLUMNS))?;

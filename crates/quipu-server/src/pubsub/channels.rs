@@ -12,6 +12,9 @@ use crate::net::signal::Signal;
 use crate::registry::client::Client;
 use crate::registry::client::Push;
 
+/// One value for channels, and one for patterns. The index is 1 for patterns.
+type ByKind<T> = [T; 2];
+
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
     client: Rc<Client>,
@@ -23,45 +26,15 @@ struct Subscriber {
     is_cut: Cell<bool>,
 }
 
-impl Subscriber {
-    fn note_source(&self, source: Option<NodeName>) {
-        let mut sources = self.sources.borrow_mut();
-        if let Some(source) = source.filter(|source| !sources.contains(source)) {
-            sources.push(source);
-        }
-    }
-}
-
 /// The subscribers of each channel and pattern.
 #[derive(Default)]
 pub(crate) struct Channels {
-    by_name: BTreeMap<Vec<u8>, Vec<Subscriber>>,
-    by_pattern: BTreeMap<Vec<u8>, Vec<Subscriber>>,
+    tables: ByKind<BTreeMap<Vec<u8>, Vec<Subscriber>>>,
     dropped: Cell<u64>,
     disconnected: Cell<u64>,
 }
 
 impl Channels {
-    fn table(&mut self, is_pattern: bool) -> &mut BTreeMap<Vec<u8>, Vec<Subscriber>> {
-        if is_pattern { &mut self.by_pattern } else { &mut self.by_name }
-    }
-
-    fn subscribe(&mut self, is_pattern: bool, name: &[u8], client: &Rc<Client>) {
-        let (sources, is_cut) = Default::default();
-        let subscriber = Subscriber { client: Rc::clone(client), since: steady(), sources, is_cut };
-        self.table(is_pattern).entry(name.to_vec()).or_default().push(subscriber);
-    }
-
-    fn unsubscribe(&mut self, is_pattern: bool, name: &[u8], client: u64) {
-        let table = self.table(is_pattern);
-        if let Some(subscribers) = table.get_mut(name) {
-            subscribers.retain(|subscriber| subscriber.client.id != client);
-            if subscribers.is_empty() {
-                table.remove(name);
-            }
-        }
-    }
-
     /// Sends a message to all subscribers of this site, and returns their number.
     pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
         self.publish_from(None, channel, payload)
@@ -69,16 +42,21 @@ impl Channels {
 
     /// Sends a message, which may come from another site, to all subscribers of this one. Returns their number.
     pub(crate) fn publish_from(&self, source: Option<NodeName>, channel: &[u8], payload: &[u8]) -> usize {
-        let (mut shared, mut receivers) = (None::<(Rc<[u8]>, Rc<[u8]>)>, 0);
+        let mut shared = None::<[Rc<[u8]>; 2]>;
+        let mut receivers = 0;
         for (pattern, subscribers) in self.matching(channel) {
-            let (channel, payload) = shared.get_or_insert_with(|| (channel.into(), payload.into()));
+            let [channel, payload] = shared.get_or_insert_with(|| [channel.into(), payload.into()]);
             let pattern: Option<Rc<[u8]>> = pattern.map(Rc::from);
             for subscriber in subscribers {
-                let (pattern, channel, payload) = (pattern.clone(), Rc::clone(channel), Rc::clone(payload));
-                if !subscriber.is_cut.get()
-                    && subscriber.client.send(Push::Published { pattern, channel, payload })
-                {
-                    subscriber.note_source(source);
+                let message = Push::Published {
+                    pattern: pattern.clone(),
+                    channel: Rc::clone(channel),
+                    payload: Rc::clone(payload),
+                };
+                if !subscriber.is_cut.get() && subscriber.client.send(message) {
+                    let mut sources = subscriber.sources.borrow_mut();
+                    let new = source.filter(|source| !sources.contains(source));
+                    sources.extend(new);
                     receivers += 1;
                 } else {
                     self.count_dropped(1);
@@ -101,14 +79,11 @@ impl Channels {
 
     /// Disconnects the subscribers of a channel, or of all, that have missed a message at a time of the steady clock.
     fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
-        let cut = |subscriber: &Subscriber| {
-            if subscriber.since <= time {
-                self.cut(subscriber);
-            }
-        };
+        let has_missed = |subscriber: &&Subscriber| subscriber.since <= time;
+        let cut = |subscriber| self.cut(subscriber);
         match channel {
-            Some(channel) => self.matching(channel).flat_map(|(_, subscribers)| subscribers).for_each(cut),
-            None => self.everyone().for_each(cut),
+            Some(channel) => self.matching(channel).flat_map(|(_, all)| all).filter(has_missed).for_each(cut),
+            None => self.everyone().filter(has_missed).for_each(cut),
         }
     }
 
@@ -157,56 +132,49 @@ impl Channels {
     }
 
     /// Returns the subscribers of a channel, and those of each pattern that matches it.
-    fn matching<'a>(
-        &'a self,
-        channel: &'a [u8],
-    ) -> impl Iterator<Item = (Option<&'a [u8]>, &'a Vec<Subscriber>)> {
-        let direct = self.by_name.get(channel).map(|subscribers| (None, subscribers));
-        let patterns = self.by_pattern.iter().filter(|(pattern, _)| quipu_store::fits(pattern, channel));
+    fn matching(&self, channel: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, &Vec<Subscriber>)> {
+        let [by_name, by_pattern] = &self.tables;
+        let direct = by_name.get(channel).map(|subscribers| (None, subscribers));
+        let patterns = by_pattern.iter().filter(|(pattern, _)| quipu_store::fits(pattern, channel));
         direct.into_iter().chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
     }
 
     fn everyone(&self) -> impl Iterator<Item = &Subscriber> {
-        self.by_name.values().chain(self.by_pattern.values()).flatten()
+        self.tables.iter().flat_map(BTreeMap::values).flatten()
     }
 
-    /// The channels that have subscribers, with their number.
+    /// Returns the channels that have subscribers, with their number.
     pub(crate) fn names(&self) -> impl Iterator<Item = (&[u8], usize)> {
-        self.by_name.iter().map(|(name, subscribers)| (name.as_slice(), subscribers.len()))
+        self.tables[0].iter().map(|(name, subscribers)| (name.as_slice(), subscribers.len()))
     }
 
-    /// The channels and patterns, each with true for a pattern, and with each of its subscribers.
+    /// Returns all subscriptions: true for a pattern, the name, and the client.
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = (bool, &[u8], &Client)> {
-        [false, true].into_iter().flat_map(|is_pattern| {
-            let table = if is_pattern { &self.by_pattern } else { &self.by_name };
-            table.iter().flat_map(move |(name, subscribers)| {
-                subscribers.iter().map(move |one| (is_pattern, name.as_slice(), &*one.client))
-            })
+        self.all().flat_map(|(is_pattern, name)| {
+            self.tables[usize::from(is_pattern)][name].iter().map(move |one| (is_pattern, name, &*one.client))
         })
     }
 
-    /// The number of subscribers of a channel or pattern.
+    /// Returns the number of subscribers of a channel or pattern.
     pub(crate) fn subscribers_of(&self, is_pattern: bool, name: &[u8]) -> usize {
-        let table = if is_pattern { &self.by_pattern } else { &self.by_name };
-        table.get(name).map_or(0, Vec::len)
+        self.tables[usize::from(is_pattern)].get(name).map_or(0, Vec::len)
     }
 
-    /// The channels and patterns that have subscribers, each with true for a pattern.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (bool, Vec<u8>)> {
-        let names = self.by_name.keys().map(|name| (false, name.clone()));
-        names.chain(self.by_pattern.keys().map(|name| (true, name.clone())))
+    /// Returns the channels and patterns that have subscribers, each with true for a pattern.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (bool, &[u8])> {
+        let tables = [false, true].into_iter().zip(&self.tables);
+        tables.flat_map(|(is_pattern, table)| table.keys().map(move |name| (is_pattern, &name[..])))
     }
 
     pub(crate) fn patterns(&self) -> usize {
-        self.by_pattern.len()
+        self.tables[1].len()
     }
 }
 
 /// The channels and patterns of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
-    names: BTreeSet<Vec<u8>>,
-    patterns: BTreeSet<Vec<u8>>,
+    names: ByKind<BTreeSet<Vec<u8>>>,
     bytes: usize,
 }
 
@@ -216,8 +184,8 @@ const fn subscription_size(name: &[u8]) -> usize {
 }
 
 impl Subscriptions {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.names.is_empty() && self.patterns.is_empty()
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.bytes == 0
     }
 
     /// Returns the approximate memory of all subscriptions.
@@ -225,13 +193,9 @@ impl Subscriptions {
         self.bytes
     }
 
-    /// Numbers of channels and of patterns.
+    /// Returns the numbers of channels and of patterns.
     pub(crate) fn counts(&self) -> (usize, usize) {
-        (self.names.len(), self.patterns.len())
-    }
-
-    const fn of_kind(&mut self, is_pattern: bool) -> &mut BTreeSet<Vec<u8>> {
-        if is_pattern { &mut self.patterns } else { &mut self.names }
+        (self.names[0].len(), self.names[1].len())
     }
 
     /// Subscribes to a channel or pattern. Returns false if the client already was subscribed.
@@ -242,10 +206,13 @@ impl Subscriptions {
         name: &[u8],
         client: &Rc<Client>,
     ) -> bool {
-        let is_new = self.of_kind(is_pattern).insert(name.to_vec());
+        let is_new = self.names[usize::from(is_pattern)].insert(name.to_vec());
         if is_new {
             self.bytes += subscription_size(name);
-            channels.subscribe(is_pattern, name, client);
+            let client = Rc::clone(client);
+            let subscriber =
+                Subscriber { client, since: steady(), sources: RefCell::default(), is_cut: Cell::new(false) };
+            channels.tables[usize::from(is_pattern)].entry(name.to_vec()).or_default().push(subscriber);
         }
         is_new
     }
@@ -258,16 +225,20 @@ impl Subscriptions {
         name: &[u8],
         client: u64,
     ) -> bool {
-        let was_there = self.of_kind(is_pattern).remove(name);
-        if was_there {
+        let was_there = self.names[usize::from(is_pattern)].remove(name);
+        let table = &mut channels.tables[usize::from(is_pattern)];
+        if was_there && let Some(subscribers) = table.get_mut(name) {
             self.bytes -= subscription_size(name);
-            channels.unsubscribe(is_pattern, name, client);
+            subscribers.retain(|subscriber| subscriber.client.id != client);
+            if subscribers.is_empty() {
+                table.remove(name);
+            }
         }
         was_there
     }
 
     /// Returns all channels, or all patterns.
     pub(crate) fn list(&self, is_pattern: bool) -> Vec<Vec<u8>> {
-        if is_pattern { &self.patterns } else { &self.names }.iter().cloned().collect()
+        self.names[usize::from(is_pattern)].iter().cloned().collect()
     }
 }

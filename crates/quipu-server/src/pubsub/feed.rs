@@ -25,11 +25,11 @@ pub(crate) struct Feed {
     in_flight: Cell<usize>,
     memory: Cell<usize>,
     missed: RefCell<Missed>,
-    has_missed: Cell<bool>,
+
     /// True while the connection is down.
     is_stalled: Cell<bool>,
     /// True if nobody is known to listen, so that dropped messages do not count.
-    pub(crate) is_unheard: Cell<bool>,
+    is_unheard: Cell<bool>,
     wake: Notify,
 }
 
@@ -44,15 +44,19 @@ impl Feed {
 
     /// Waits until there is something to [take](Feed::take).
     pub(crate) async fn ready(&self) {
-        while self.len() == self.in_flight.get() && !self.has_missed.get() {
+        while self.len() == self.in_flight.get() && self.missed.borrow().is_empty() {
             self.wake.notified().await;
         }
     }
 
     /// Returns the next messages: at most `limit` bytes, or a single larger one.
     pub(crate) fn take(&self, limit: usize) -> Vec<Rc<[u8]>> {
-        self.push_missed();
-        let (messages, mut size) = (self.messages.borrow(), 0);
+        // The list of dropped messages goes ahead of all messages that were not taken yet.
+        if let Some(signal) = self.missed.borrow_mut().take(steady) {
+            self.insert(self.in_flight.get(), signal.into());
+        }
+        let messages = self.messages.borrow();
+        let mut size = 0;
         let fits = |message: &&Rc<[u8]>| {
             let is_first = size == 0;
             size += 4 + message.len();
@@ -78,7 +82,7 @@ impl Feed {
     /// Accounts for a message that may not have arrived.
     pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self.missed.borrow_mut().note_undelivered(message, steady()).is_some();
-        self.has_missed.set(true);
+
         channels.count_dropped(u64::from(is_published && !self.is_unheard.get()));
         self.wake.notify_one();
     }
@@ -93,12 +97,16 @@ impl Feed {
         }
     }
 
+    /// Notes whether a receiver is known to listen.
+    pub(crate) fn set_has_receiver(&self, has_receiver: bool) {
+        self.is_unheard.set(!has_receiver);
+    }
+
     /// Notes that there is a connection.
     pub(crate) fn resume(&self) {
         self.is_stalled.set(false);
     }
 
-    /// Returns the backpressure of this queue.
     pub(crate) const fn pressure(&self) -> Pressure {
         Pressure::of_queue(self.memory.get(), self.is_stalled.get())
     }
@@ -110,7 +118,7 @@ impl Feed {
 
     /// Returns true if there is nothing to send or to acknowledge.
     pub(crate) fn is_idle(&self) -> bool {
-        self.len() == 0 && !self.has_missed.get()
+        self.len() == 0 && self.missed.borrow().is_empty()
     }
 
     pub(crate) const fn in_flight(&self) -> usize {
@@ -122,21 +130,12 @@ impl Feed {
     }
 
     pub(crate) const fn holds_publishers(&self) -> bool {
-        self.memory.get() >= FULL && !self.is_stalled.get()
+        self.pressure().is_full
     }
 
     /// Returns true if a clean stop should wait for this feed.
     pub(crate) const fn is_draining(&self) -> bool {
         self.memory.get() > 0 && !self.is_stalled.get()
-    }
-
-    /// Queues the list of dropped messages, ahead of all messages that were not taken yet.
-    fn push_missed(&self) {
-        if self.has_missed.take()
-            && let Some(signal) = self.missed.borrow_mut().take(steady)
-        {
-            self.insert(self.in_flight.get(), signal.into());
-        }
     }
 
     fn insert(&self, index: usize, message: Rc<[u8]>) {
@@ -156,7 +155,9 @@ mod tests {
 
     #[test]
     fn a_full_feed_holds_publishers_and_a_stalled_one_drops_and_tells() {
-        let (feed, channels, payload) = (Feed::default(), Channels::default(), vec![0; FULL / 2]);
+        let feed = Feed::default();
+        let channels = Channels::default();
+        let payload = vec![0; FULL / 2];
         let message =
             Message::Published { channel: Bytes::new(b"news"), payload: Bytes::new(&payload) }.encode();
         let push = || feed.push(message.as_slice().into(), &channels);

@@ -138,14 +138,12 @@ impl Notifier<'_> {
     /// Publishes the events of a command that has waited for an element, and has taken one at this site.
     pub(crate) fn report_served(&mut self, task: &Task, outcome: &Outcome) {
         let Outcome::Reply(reply) = outcome else { return };
-        if self.events.wanted.is_empty() {
+        if !self.events.is_on() {
             return;
         }
         let args: Vec<&[u8]> = task.commands[0].iter().map(|arg| &arg[..]).collect();
-        let (Some(command), Ok(database)) = (CommandSpec::find(&args), self.store.database(task.database))
-        else {
-            return;
-        };
+        let Some(command) = CommandSpec::find(&args) else { return };
+        let Ok(database) = self.store.database(task.database) else { return };
         for (position, key) in command.served_keys(&args, reply) {
             let name = database.name_of(&key);
             if let Some((class, event)) = command.event_of(&args[1..], position) {
@@ -159,16 +157,16 @@ impl Notifier<'_> {
 
     /// Publishes an event about the key with this stored name.
     pub(crate) fn notify(&self, class: char, event: &str, name: &[u8]) {
-        if !self.events.wanted.contains(class) {
+        if !self.events.includes(class) {
             return;
         }
         let (database, key) = self.store.database_of(name);
-        let is_wanted = |letter| self.events.wanted.contains(letter);
-        if is_wanted('K') {
-            self.channels
-                .publish(&[format!("__keyspace@{database}__:").as_bytes(), key].concat(), event.as_bytes());
+
+        if self.events.includes('K') {
+            let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
+            self.channels.publish(&channel, event.as_bytes());
         }
-        if is_wanted('E') {
+        if self.events.includes('E') {
             self.channels.publish(format!("__keyevent@{database}__:{event}").as_bytes(), key);
         }
     }

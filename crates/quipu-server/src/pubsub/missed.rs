@@ -22,6 +22,10 @@ pub(crate) struct Missed {
 }
 
 impl Missed {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.channels.is_empty() && self.unlisted.is_none()
+    }
+
     pub(crate) fn note(&mut self, channel: &[u8], now: u64) {
         if let Some(time) = self.channels.get_mut(channel) {
             *time = now;
@@ -48,11 +52,17 @@ impl Missed {
 
     /// Takes the channels as an encoded signal, unless there are none.
     pub(crate) fn take(&mut self, now: impl FnOnce() -> u64) -> Option<Vec<u8>> {
-        if self.channels.is_empty() && self.unlisted.is_none() {
+        if self.is_empty() {
             return None;
         }
-        let (Self { channels, unlisted, .. }, now) = (std::mem::take(self), now());
+        let Self { channels, unlisted, .. } = std::mem::take(self);
+        let now = now();
         let channels = channels.iter().map(|(name, time)| (Bytes::new(name), now - time)).collect();
         Some(Signal::Dropped { channels, unlisted: unlisted.map(|time| now - time) }.encode())
     }
+}
+
+/// Returns true if an encoded message was published by a client.
+pub(crate) fn is_published(message: &[u8]) -> bool {
+    matches!(Message::decode(message), Some(Message::Published { .. }))
 }

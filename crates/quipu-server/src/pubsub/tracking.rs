@@ -130,9 +130,8 @@ impl Tracking {
             return was_on;
         };
         if let Scope::Prefixes(prefixes) = &mode.scope {
-            client
-                .buffers
-                .set(Buffer::Prefixes, prefixes.iter().map(|prefix| prefix.len() + PREFIX_OVERHEAD).sum());
+            let bytes = prefixes.iter().map(|prefix| prefix.len() + PREFIX_OVERHEAD).sum();
+            client.buffers.set(Buffer::Prefixes, bytes);
         }
         self.clients.insert(client.id, mode);
         true
@@ -162,7 +161,7 @@ impl Tracking {
             Scope::OptOut => !mode.has_choice,
             Scope::Prefixes(_) => false,
         });
-        let (true, Ok(database)) = (is_wanted, store.database(database)) else { return };
+        let Some(database) = store.database(database).ok().filter(|_| is_wanted) else { return };
         // 0 means no limit, as in Redis.
         let max = if self.max_keys == 0 { usize::MAX } else { self.max_keys };
         let max_bytes =
@@ -207,10 +206,8 @@ impl Tracking {
             let key = store.database_of(&name).1.to_vec();
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
-                let mode = self.clients.get(&client);
-                if mode.is_some_and(|mode| {
-                    !(mode.scope.has_prefixes() || mode.skips_own && author == Some(client))
-                }) {
+                let Some(mode) = self.mode(client) else { continue };
+                if !(mode.scope.has_prefixes() || mode.skips_own && author == Some(client)) {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
             }

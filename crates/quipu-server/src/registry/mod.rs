@@ -184,6 +184,6 @@ impl Clients {
     fn log_disconnect(&self, client: &Client, reason: &str) {
         let Client { id, address, .. } = client;
         let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", client.command());
-        self.logger.log(Level::Warning, text);
+        self.logger.warn(text);
     }
 }

@@ -21,10 +21,8 @@ const FAILED: &str = "cannot reach the other servers";
 /// Tells the others what this server holds, and hears the same of them. Of several shards, the first does it. The others step in
 /// while its notices do not arrive.
 pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
-    let (client, Some(subject)) = (session.engine.client(), session.engine.directory()) else {
-        return Ok(());
-    };
-    let mut notices = client.subscribe(subject.clone()).await.map_err(failed(FAILED))?;
+    let Some(subject) = session.engine.directory() else { return Ok(()) };
+    let mut notices = session.engine.client().subscribe(subject.clone()).await.map_err(failed(FAILED))?;
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {

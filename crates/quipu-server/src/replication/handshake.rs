@@ -25,7 +25,7 @@ use crate::clock::instant;
 use crate::config::Config;
 use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
-use crate::logging::{Level, Logger};
+use crate::logging::Logger;
 use crate::net::framing::{COMMAND, proof};
 use crate::net::framing::{SILENCE, frame, link_error, receive, send, with_timeout};
 use crate::net::resp::Writer;
@@ -56,24 +56,13 @@ pub(crate) enum Transport {
 }
 
 impl Transport {
-    const fn has_certificate(self) -> bool {
-        match self {
-            Self::Socket(Some(session)) => session.has_certificate,
-            Self::Socket(None) => false,
-            Self::Log => true,
-        }
-    }
-
-    const fn is_encrypted(self) -> bool {
-        matches!(self, Self::Socket(Some(_)))
+    const fn tls(self) -> Option<TlsSession> {
+        if let Self::Socket(session) = self { session } else { None }
     }
 
     /// Returns bytes that only both ends know.
     fn binding(self) -> Vec<u8> {
-        match self {
-            Self::Socket(Some(session)) => session.binding.to_vec(),
-            _ => Vec::new(),
-        }
+        self.tls().map(|session| session.binding.to_vec()).unwrap_or_default()
     }
 }
 
@@ -94,7 +83,11 @@ pub(crate) async fn accept(
             return Err(error);
         }
     };
-    if shard.global().config.tls.cluster == TlsRule::Yes && !transport.has_certificate() {
+    let is_trusted = matches!(
+        transport,
+        Transport::Log | Transport::Socket(Some(TlsSession { has_certificate: true, .. }))
+    );
+    if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
         let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
         shard.get()?.logger.link_state(&theirs.site, problem);
         return Err(ErrorKind::PermissionDenied.into());
@@ -122,9 +115,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     }
     let (reader, mut writer) = connect(shard.server(), on_log.map_or(address, |(_, direct)| direct)).await?;
     let mut command = Writer::default();
-    command.array(2);
-    command.bulk(COMMAND);
-    command.bulk(&ours.encode());
+    write_command(&mut command, &[COMMAND, &ours.encode()]);
     writer.write_all(&command.bytes).await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
@@ -153,10 +144,8 @@ async fn greet(
     let theirs = read_hello(&theirs)?;
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
-        return Err(io::Error::new(
-            ErrorKind::PermissionDenied,
-            "the site does not have the cluster's secret",
-        ));
+        let problem = "the site does not have the cluster's secret";
+        return Err(io::Error::new(ErrorKind::PermissionDenied, problem));
     }
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
@@ -180,6 +169,11 @@ pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
         Err(error) => Err(io::Error::new(error.kind(), format!("no TLS: {error}"))),
     }
+}
+
+pub(super) fn write_command(out: &mut Writer, args: &[&[u8]]) {
+    out.array(args.len());
+    args.iter().for_each(|arg| out.bulk(arg));
 }
 
 fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
@@ -216,9 +210,8 @@ async fn run(
     let result = match linked {
         Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake = shard.with(|shard, global| {
-                shard.links.add(name, theirs.formats.1, transport.is_encrypted(), &global.channels)
-            })?;
+            let wake = shard
+                .with(|shard, global| shard.links.add(theirs, transport.tls().is_some(), &global.channels))?;
             let result = tokio::select! {
                 result = write_all(shard, &mut writer, (name, &wake), &mut batch) => result,
                 result = read_all(shard, &mut reader, name) => result,
@@ -297,9 +290,7 @@ pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     let shard = shard.get()?;
     for (name, count) in shard.links.iter().map(|(name, link)| (name, link.undelivered())) {
         if count > 0 {
-            shard
-                .logger
-                .log(Level::Warning, format!("the stop drops up to {count} published messages for {name}"));
+            shard.logger.warn(format!("the stop drops up to {count} published messages for {name}"));
         }
     }
     Ok(())

@@ -52,7 +52,6 @@ struct PublishedBatch<'a> {
 /// The sending end of a session.
 struct BatchSender<'a> {
     session: &'a NatsSession,
-    subject: String,
     /// The subject of confirmations.
     inbox: String,
     replies: Subscriber,
@@ -66,11 +65,10 @@ struct BatchSender<'a> {
 pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();
-    let (subject, inbox) = (subject(&session), session.engine.client().new_inbox());
+    let inbox = session.engine.client().new_inbox();
     let replies = session.engine.client().subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
     let mut sender = BatchSender {
         session: &session,
-        subject,
         inbox,
         replies,
         number: 0,
@@ -81,7 +79,8 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
     loop {
         shard.with(|shard, global| shard.update_congestion(global))?;
         feed.ready().await;
-        let (messages, waiting) = (feed.take(sender.limit), feed.len());
+        let messages = feed.take(sender.limit);
+        let waiting = feed.len();
         let format = shard.get()?.site.store.format();
         let is_heard = if format >= BATCHES {
             sender.send_batches(site.as_str(), &messages).await?
@@ -92,7 +91,7 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
             }
             sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
         };
-        feed.is_unheard.set(!is_heard);
+        feed.set_has_receiver(is_heard);
         // Messages that are older than every read replica's subscription need not be sent.
         for _ in 0..if is_heard { messages.len() } else { waiting } {
             feed.acknowledge();
@@ -104,12 +103,15 @@ impl BatchSender<'_> {
     /// Returns false if no read replica listens.
     async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, NatsError> {
         let content = messages.iter().try_fold(Vec::new(), |content, message| frame(content, message));
-        let (content, mut sent) = (content.map_err(failed(FAILED))?, 0);
+        let content = content.map_err(failed(FAILED))?;
+        let mut sent = 0;
         while let Some(part) = content[sent..].chunks(self.limit).next() {
-            let (is_first, is_last) = (sent == 0, sent + part.len() == content.len());
+            let is_first = sent == 0;
+            sent += part.len();
+            let is_last = sent == content.len();
             let batch =
                 PublishedBatch { site, number: self.number, is_first, is_last, bytes: Bytes::new(part) };
-            (self.number, sent) = (self.number + 1, sent + part.len());
+            self.number += 1;
             if !self.send(vec![postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?]).await? {
                 return Ok(false);
             }
@@ -119,7 +121,8 @@ impl BatchSender<'_> {
 
     /// Publishes messages, and adapts the size of a batch to their time. Returns false if no read replica listens.
     async fn send(&mut self, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
-        let (engine, begin) = (&self.session.engine, steady());
+        let engine = &self.session.engine;
+        let begin = steady();
         let size: usize = messages.iter().map(Vec::len).sum();
         let is_heard = engine.traffic().wait(self.confirm(engine.client(), messages)).await?;
         engine.traffic().confirm(size);
@@ -135,9 +138,10 @@ impl BatchSender<'_> {
 
     /// NATS handles the messages of a connection in order, so one to this site's inbox confirms all earlier ones.
     async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
-        let (count, mut unheard) = (messages.len(), 0);
+        let count = messages.len();
+        let mut unheard = 0;
         for message in messages {
-            let sent = client.publish_with_reply(self.subject.clone(), self.inbox.clone(), message.into());
+            let sent = client.publish_with_reply(subject(self.session), self.inbox.clone(), message.into());
             sent.await.map_err(failed(FAILED))?;
         }
         client.publish(self.inbox.clone(), Vec::new().into()).await.map_err(failed(FAILED))?;
@@ -165,7 +169,8 @@ impl Publisher {
     fn add(&mut self, batch: &PublishedBatch<'_>, now: u64) -> (bool, Vec<u8>) {
         let is_next = self.next.is_none_or(|next| [0, next].contains(&batch.number));
         let is_whole = is_next && batch.is_first == self.partial.is_empty();
-        (self.next, self.heard) = (Some(batch.number + 1), now);
+        self.next = Some(batch.number + 1);
+        self.heard = now;
         let fits = self.partial.len() + batch.bytes.len() <= MAX_MESSAGE;
         if !is_whole || !fits {
             self.partial = Vec::new();

@@ -9,14 +9,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_site::Message;
-use quipu_store::Output;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
+use super::handshake::write_command;
 use crate::clock::steady;
 use crate::net::framing::{SILENCE, with_timeout};
 use crate::net::resp::Writer;
 use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::pubsub::missed::is_published;
 use crate::pubsub::relay::Route;
 use crate::replication::handshake;
 use crate::server::handle::ServerHandle;
@@ -54,7 +55,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
         feed.ready().await;
         let is_known =
             server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&route.address));
-        feed.is_unheard.set(!is_known);
+        feed.set_has_receiver(is_known);
         if is_known {
             let Err(error) = exchange(&server, &route, &place).await;
             known = steady();
@@ -96,9 +97,9 @@ async fn write_all(route: &Route, progress: &Cell<u64>, mut writer: WriteEnd) ->
         for message in route.feed.take(BATCH) {
             match Message::decode(&message) {
                 Some(Message::Published { channel, payload }) => {
-                    command(&mut commands, &[b"QUIPU.RELAY", channel, payload]);
+                    write_command(&mut commands, &[b"QUIPU.RELAY", channel, payload]);
                 }
-                _ => command(&mut commands, &[b"QUIPU.RELAY", b"", &message, b"DROPPED"]),
+                _ => write_command(&mut commands, &[b"QUIPU.RELAY", b"", &message, b"DROPPED"]),
             }
         }
         for (number, chunk) in commands.bytes.chunks(2 * BATCH).enumerate() {
@@ -126,7 +127,7 @@ async fn read_all(
         let message = route.feed.acknowledge().unwrap_or_default();
         progress.update(|progress| progress + 1);
         // Earlier releases refuse the list of dropped messages.
-        if reply.starts_with('-') && matches!(Message::decode(&message), Some(Message::Published { .. })) {
+        if reply.starts_with('-') && is_published(&message) {
             let mut server = server.borrow_mut();
             route.feed.note_dropped(&message, &server.global.channels);
             server.global.logger.link_state(place, &reply[1..]);
@@ -141,7 +142,8 @@ async fn read_all(
 async fn silence(route: &Route, progress: &Cell<u64>) {
     let mut idle = 0;
     while idle < SILENCE.as_secs() {
-        let (before, was_waiting) = (progress.get(), route.feed.in_flight() > 0);
+        let before = progress.get();
+        let was_waiting = route.feed.in_flight() > 0;
         sleep(Duration::from_secs(1)).await;
         idle = if was_waiting && progress.get() == before { idle + 1 } else { 0 };
     }
@@ -149,12 +151,13 @@ async fn silence(route: &Route, progress: &Cell<u64>) {
 
 /// Connects to a server, and checks that it answers.
 async fn connect(server: &ServerHandle, address: &str) -> io::Result<(BufReader<ReadEnd>, WriteEnd)> {
-    let (password, mut greeting) = (server.borrow().global.config.password.clone(), Writer::default());
+    let password = server.borrow().global.config.password.clone();
+    let mut greeting = Writer::default();
     let (reader, mut writer) = handshake::connect(server, address).await?;
     let mut reader = BufReader::new(reader);
     match password {
-        Some(password) => command(&mut greeting, &[b"AUTH", password.as_bytes()]),
-        None => command(&mut greeting, &[b"PING"]),
+        Some(password) => write_command(&mut greeting, &[b"AUTH", password.as_bytes()]),
+        None => write_command(&mut greeting, &[b"PING"]),
     }
     let greet = async {
         writer.write_all(&greeting.bytes).await?;
@@ -174,11 +177,4 @@ async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
     let line =
         line.ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"))?;
     Ok(String::from_utf8_lossy(line).into_owned())
-}
-
-fn command(out: &mut Writer, args: &[&[u8]]) {
-    out.array(args.len());
-    for arg in args {
-        out.bulk(arg);
-    }
 }

@@ -27,6 +27,8 @@ const MAX_MESSAGE: usize = 64 << 10;
 /// Maximum received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
+/// The header with the subject for the bytes to the site that begins a link.
+const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
 
 /// Connects to a site. Returns its answer's stream of bytes.
@@ -52,9 +54,6 @@ pub(crate) async fn dial(
     let there = String::from_utf8_lossy(&answer.payload).into_owned();
     Ok(begin(session, messages, [here, there.into()]))
 }
-
-/// The header with the subject for the bytes to the site that begins a link.
-const REPLY_TO: &str = "Quipu-Inbox";
 
 /// Accepts the links of other sites until the session ends.
 pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
@@ -90,7 +89,8 @@ fn begin(
     [here, there]: [Subject; 2],
 ) -> (DuplexStream, DuplexStream) {
     session.add_tunnel(there.clone());
-    let ((incoming, writer), (outgoing, reader)) = (duplex(MAX_RECEIVED), duplex(4 * MAX_MESSAGE));
+    let (incoming, writer) = duplex(MAX_RECEIVED);
+    let (outgoing, reader) = duplex(4 * MAX_MESSAGE);
     spawn(async move {
         let client = session.engine.client().clone();
         tokio::select! {

@@ -21,7 +21,6 @@ use crate::acl::{Acl, Catalog, DEFAULT};
 use crate::clock;
 use crate::cluster::Ranges;
 use crate::config::Tunables;
-use crate::logging::Level;
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::slow_log::SlowLog;
 use crate::migration::state::MAX_RELEASED;
@@ -173,9 +172,7 @@ impl Server {
     /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
     pub(crate) fn reload_certificates(&mut self) -> Result<(), &'static str> {
         self.certificates = Certificates::load(&self.global.config.tls).map_err(|problem| {
-            self.global
-                .logger
-                .log(Level::Warning, format!("TLS: {problem}; the previous certificate stays in use"));
+            self.global.logger.warn(format!("TLS: {problem}; the previous certificate stays in use"));
             "Unable to update TLS configuration. Check server logs."
         })?;
         Ok(())
@@ -194,11 +191,7 @@ impl Server {
     /// Logs a bug that a client's command has run into.
     pub(crate) fn report_panic(&mut self, client: &Client) {
         self.global.counters.panics += 1;
-        let id = client.id;
-        let text = format!(
-            "client {id} is disconnected: `{}` panicked and may be incomplete; please report this bug",
-            client.command()
-        );
-        self.global.logger.log(Level::Warning, text);
+        let bug = format!("`{}` panicked and may be incomplete; please report this bug", client.command());
+        self.global.logger.warn(format!("client {} is disconnected: {bug}", client.id));
     }
 }

@@ -13,8 +13,9 @@ pub(crate) struct Shards {
 }
 
 impl Shards {
-    pub(crate) const fn new(first: Shard) -> Self {
-        Self { first, rest: Vec::new() }
+    /// Returns `None` if there is no shard.
+    pub(crate) fn new(mut all: Vec<Shard>) -> Option<Self> {
+        (!all.is_empty()).then(|| Self { first: all.remove(0), rest: all })
     }
 
     #[inline]
@@ -36,7 +37,6 @@ impl Shards {
         self.iter().find(|shard| shard.range() == range)
     }
 
-    /// Returns the shard of a range for changes, unless another server holds that.
     #[inline]
     pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
         self.iter_mut().find(|shard| shard.range() == range)
@@ -48,7 +48,6 @@ impl Shards {
         self.rest.iter().find(|shard| shard.range() == range).unwrap_or(&self.first)
     }
 
-    /// Returns the shard of a range for changes, or the first one if the range has moved away.
     #[inline]
     pub(crate) fn get_or_first_mut(&mut self, range: u16) -> &mut Shard {
         self.rest.iter_mut().find(|shard| shard.range() == range).unwrap_or(&mut self.first)

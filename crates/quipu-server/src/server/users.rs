@@ -87,14 +87,11 @@ impl Server {
             shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), global.gauges())));
         }
         let user = |client: &Client| acl.users().get(&client.user());
-        let mut ended: Vec<u64> =
-            global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id).collect();
-        for (is_pattern, name, client) in global.channels.subscribers() {
-            if !user(client).is_some_and(|user| user.allows_channel(name, is_pattern)) {
-                ended.push(client.id);
-            }
-        }
-        for id in ended {
+        let removed = global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id);
+        let denied = global.channels.subscribers().filter(|(is_pattern, name, client)| {
+            !user(client).is_some_and(|user| user.allows_channel(name, *is_pattern))
+        });
+        for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {
             global.clients.kill(id);
         }
     }
@@ -106,11 +103,7 @@ impl Server {
         let (text, _) = file::read(self.acl.catalog(), &path)?;
         let is_done =
             |site: &Site| site.is_loading() || site.only_reads() || file::is_known(&site.store, &text);
-        if self.shards.get(range).is_none_or(|shard| is_done(&shard.site)) {
-            Ok(())
-        } else {
-            self.load_users(range, &path)
-        }
+        if is_done(&self.shards.get_or_first(range).site) { Ok(()) } else { self.load_users(range, &path) }
     }
 
     /// Replaces all users of a range by those of an ACL file.

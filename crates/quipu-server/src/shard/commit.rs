@@ -12,7 +12,6 @@ use super::backlog::max_unsynced;
 use super::global::Global;
 use crate::clock::{now, steady};
 use crate::config::{Config, Fsync};
-use crate::logging::Level;
 use crate::registry::outgoing::Outgoing;
 use crate::storage::disk::DiskProgress;
 use crate::storage::wal::FileWal;
@@ -192,7 +191,7 @@ impl Shard {
             }
             Effect::Subscribers(name, numbers) => {
                 if let Some(link) = self.links.get_mut(name) {
-                    link.subscribers_mut().learn(numbers);
+                    link.subscribers.learn(numbers);
                 }
             }
             Effect::LinkState(name, state) => self.logger.link_state(name.as_str(), &state),
@@ -263,7 +262,7 @@ impl Shard {
         let disk = self.wal.disk();
         let problem = if disk.has_problem() { disk.problem() } else { None };
         for warning in disk.take_warnings() {
-            self.logger.log(Level::Warning, warning);
+            self.logger.warn(warning);
         }
         self.logger.wal_problem(problem.as_deref());
     }
@@ -272,7 +271,7 @@ impl Shard {
     fn log_clock_events(&mut self) {
         for state in self.site.take_clock_events() {
             let Some(error) = state.error else {
-                self.logger.log(Level::Notice, "the clock of this host is used again");
+                self.logger.notice("the clock of this host is used again");
                 continue;
             };
             let seconds = error.unsigned_abs().div_ceil(1000);
@@ -281,7 +280,7 @@ impl Shard {
                 "the clock of this host is wrong ({seconds} s {side}): until it is corrected, the site keeps the time of its \
                  cluster and does not become the home"
             );
-            self.logger.log(Level::Warning, text);
+            self.logger.warn(text);
         }
     }
 

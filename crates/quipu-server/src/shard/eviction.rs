@@ -16,7 +16,6 @@ use super::Shard;
 use super::global::Global;
 use crate::clock;
 use crate::config::Config;
-use crate::logging::Level;
 use crate::metrics::process::allocated;
 use crate::pubsub::feed::Feed;
 
@@ -135,9 +134,8 @@ impl Shard {
     /// Counts the keys that other sites have removed since the store's count was `before`, if that can be an eviction.
     pub(super) fn count_remote_evictions(&mut self, global: &mut Global, before: u64) {
         let removed = self.site.store.lookups().removed.saturating_sub(before);
-        if removed > 0
-            && self.links.all().filter(|link| !link.may_evict()).count() + 1 < self.site.members().len()
-        {
+        let keeping = self.links.all().filter(|link| !link.may_evict());
+        if removed > 0 && keeping.count() + 1 < self.site.members().len() {
             global.migration.count_removed(removed);
         }
     }
@@ -151,7 +149,7 @@ impl Shard {
         let now = clock::steady();
         if is_full && self.eviction.warned.is_none_or(|warned| warned + MINUTE < now) {
             self.eviction.warned = Some(now);
-            self.logger.log(Level::Warning, "memory is full: commands that need more memory are refused");
+            self.logger.warn("memory is full: commands that need more memory are refused");
         }
     }
 

@@ -63,13 +63,9 @@ impl Shard {
         args: &[&[u8]],
     ) {
         if global.tracking.is_on() && !command.writes {
-            global.tracking.note_reads(
-                &mut self.site.store,
-                global.config.max_memory,
-                client,
-                database,
-                &command.keys_of(args),
-            );
+            let keys = command.keys_of(args);
+            let store = &mut self.site.store;
+            global.tracking.note_reads(store, global.config.max_memory, client, database, &keys);
         }
     }
 
@@ -120,8 +116,7 @@ impl Shard {
             self.logger.log(level.unwrap_or(Level::Warning), format!("script: {text}"));
         }
         if log.dropped > 0 {
-            self.logger
-                .log(Level::Notice, format!("scripts log too much: {} messages were dropped", log.dropped));
+            self.logger.notice(format!("scripts log too much: {} messages were dropped", log.dropped));
         }
     }
 

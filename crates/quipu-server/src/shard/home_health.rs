@@ -9,7 +9,7 @@ use quipu_site::{HomeState, Peer, Site, Wal};
 use quipu_store::{HOMES, ordered};
 
 use crate::clock::steady;
-use crate::logging::{Level, Logger};
+use crate::logging::Logger;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 
@@ -82,10 +82,10 @@ impl HomeHealth {
         let is_due = self.since.is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
         if is_due && problems != self.logged {
             for problem in problems.iter().filter(|problem| !self.logged.contains(problem)) {
-                logger.log(Level::Warning, problem);
+                logger.warn(problem);
             }
             if problems.is_empty() {
-                logger.log(Level::Notice, "all homes are available");
+                logger.notice("all homes are available");
             }
             self.logged = problems;
         }

@@ -103,7 +103,7 @@ impl Shard {
             logger,
             requests: Requests::default(),
             backlog: Backpressure::default(),
-            saves: Saves::default(),
+            saves: Saves::new(),
             home_health: HomeHealth::default(),
             range,
             directory,

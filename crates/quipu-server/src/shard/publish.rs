@@ -27,7 +27,7 @@ impl Shard {
         }
         self.links.publish(channel, &message, &global.channels);
         self.update_congestion(global);
-        total(receivers, self.links.all().map(|link| link.subscribers().receivers_of(channel)))
+        total(receivers, self.links.all().map(|link| link.subscribers.receivers_of(channel)))
     }
 
     /// Passes on a message that a forwarded command has published. The linked sites have it already.
@@ -46,10 +46,8 @@ impl Shard {
 
     /// Returns the number of subscribers of a channel at all linked sites.
     pub(crate) fn subscribers_of(&self, channels: &Channels, channel: &[u8]) -> i64 {
-        total(
-            channels.subscribers_of(false, channel),
-            self.links.all().map(|link| link.subscribers().subscribers_of(channel)),
-        )
+        let others = self.links.all().map(|link| link.subscribers.subscribers_of(channel));
+        total(channels.subscribers_of(false, channel), others)
     }
 
     /// Tells the linked sites that the number of subscribers here has grown or shrunk by one.
@@ -62,9 +60,7 @@ impl Shard {
     ) {
         if !self.links.is_empty() {
             let number = channels.subscribers_of(is_pattern, name);
-            self.links
-                .all_mut()
-                .for_each(|link| link.subscribers_mut().note(is_pattern, name, number, has_grown));
+            self.links.all_mut().for_each(|link| link.subscribers.note(is_pattern, name, number, has_grown));
             self.notify_progress();
         }
     }

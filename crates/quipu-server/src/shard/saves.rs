@@ -19,25 +19,23 @@ pub(crate) const NAME: &str = "dump.rdb";
 const SYNC_AFTER: usize = 4 << 20;
 
 /// The saves since the start. They have numbers, beginning with 1.
+#[derive(Default)]
 pub(crate) struct Saves {
     wanted: u64,
     begun: u64,
     ended: u64,
-    /// The time of the last successful one, in seconds since 1970, or that of the start.
+
     last: u64,
-    /// The error of the latest one.
+
     problem: Option<String>,
     wake: Rc<Notify>,
 }
 
-impl Default for Saves {
-    fn default() -> Self {
-        let last = clock::wall() / 1000;
-        Self { wanted: 0, begun: 0, ended: 0, last, problem: None, wake: Rc::default() }
-    }
-}
-
 impl Saves {
+    pub(super) fn new() -> Self {
+        Self { last: clock::wall() / 1000, ..Self::default() }
+    }
+
     pub(crate) const fn is_running(&self) -> bool {
         self.wanted > self.ended
     }
@@ -109,7 +107,8 @@ pub(crate) fn write_rdb(directory: &Path, chunks: &Receiver<(Vec<u8>, bool)>) ->
 
 fn write_to(path: &Path, chunks: &Receiver<(Vec<u8>, bool)>) -> io::Result<()> {
     let file = File::create(path)?;
-    let (mut writer, mut unsynced) = (Writer::new(BufWriter::new(&file))?, 0);
+    let mut writer = Writer::new(BufWriter::new(&file))?;
+    let mut unsynced = 0;
     loop {
         // The server can end before the file does.
         let (chunk, is_last) = chunks.recv().map_err(|_| io::ErrorKind::Interrupted)?;

@@ -44,13 +44,8 @@ impl PausedScript {
     pub(crate) fn begin(&mut self, client: u64, script: &Script, args: &[&[u8]]) {
         let function =
             script.function().map(|name| (name.to_owned(), args.iter().map(|arg| arg.to_vec()).collect()));
-        self.0 = Some(Running {
-            function,
-            since: clock::instant(),
-            client,
-            has_written: script.has_written(),
-            is_killed: false,
-        });
+        let has_written = script.has_written();
+        self.0 = Some(Running { function, since: clock::instant(), client, has_written, is_killed: false });
     }
 
     /// Notes that the script has paused again.
@@ -67,10 +62,8 @@ impl PausedScript {
 
     /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
     pub(crate) fn busy(&self, timeout: u64) -> Option<&'static str> {
-        self.0
-            .as_ref()
-            .filter(|running| running.since.elapsed() >= Duration::from_millis(timeout))
-            .map(Running::busy)
+        let running = self.0.as_ref()?;
+        (running.since.elapsed() >= Duration::from_millis(timeout)).then(|| running.busy())
     }
 
     pub(crate) fn is_killed(&self) -> bool {
@@ -86,9 +79,7 @@ impl PausedScript {
         out.bulk(name.as_bytes());
         out.bulk(b"command");
         out.array(args.len());
-        for arg in args {
-            out.bulk(arg);
-        }
+        args.iter().for_each(|arg| out.bulk(arg));
         out.bulk(b"duration_ms");
         out.integer(i64::try_from(script.since.elapsed().as_millis()).unwrap_or(i64::MAX));
         true

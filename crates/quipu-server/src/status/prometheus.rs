@@ -12,6 +12,7 @@ use crate::metrics::process::cpu_time;
 use crate::registry::client::Client;
 use crate::server::Server;
 use crate::server::shards::Shards;
+use crate::shard::Shard;
 use crate::small_map::SmallMap;
 
 /// The answer to scrapers on other machines.
