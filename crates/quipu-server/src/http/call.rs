@@ -3,10 +3,11 @@
 use axum::extract::Request;
 use axum::http::StatusCode;
 
-use super::caller::{CallerHandle, encode};
+use super::caller::CallerHandle;
 use super::endpoint::decode;
 use super::problem::Problem;
 use super::reply::Reply;
+use crate::net::resp::encode;
 
 /// A request.
 pub(super) struct Call {

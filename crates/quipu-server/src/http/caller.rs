@@ -87,17 +87,6 @@ impl Default for CallerHandle {
     }
 }
 
-/// Encodes a command.
-pub(super) fn encode<W: AsRef<[u8]>>(args: &[W]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", args.len()).into_bytes();
-    for arg in args.iter().map(AsRef::as_ref) {
-        bytes.extend_from_slice(format!("${}\r\n", arg.len()).as_bytes());
-        bytes.extend_from_slice(arg);
-        bytes.extend_from_slice(b"\r\n");
-    }
-    bytes
-}
-
 /// The client.
 pub(super) struct Caller {
     pub(super) server: ServerHandle,

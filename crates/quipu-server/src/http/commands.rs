@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::call::Call;
-use super::caller::encode;
 use super::endpoint::{Endpoint, Json};
 use super::problem::{Problem, TOO_LARGE_FOR_JSON};
 use super::reply::Reply;
 use super::value::Text;
+use crate::net::resp::encode;
 
 /// A command, such as `["INCR", "x"]`, or a list of commands.
 #[derive(Deserialize, JsonSchema)]

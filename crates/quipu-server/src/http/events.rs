@@ -22,13 +22,14 @@ use tokio::time::sleep;
 use quipu_store::ordered;
 
 use super::call::Call;
-use super::caller::{Caller, Job, encode};
+use super::caller::{Caller, Job};
 use super::endpoint::{Answer, Endpoint};
 use super::leaderboards::entries;
 use super::problem::Problem;
 use super::reply::{self, Reply};
 use super::value::{Object, Text};
-use crate::pubsub::tracking::{Scope, TrackingMode};
+use crate::net::resp::encode;
+use crate::pubsub::tracking::{Mode, Scope};
 use crate::registry::buffers::Buffer;
 
 /// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.

@@ -17,8 +17,9 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCod
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::caller::{CallerHandle, encode};
+use super::caller::CallerHandle;
 use super::problem::Problem;
+use crate::net::resp::encode;
 
 /// The paths that everybody may use. They tell nothing about the content.
 const OPEN: [&str; 3] = ["/health", "/openapi.json", "/ready"];

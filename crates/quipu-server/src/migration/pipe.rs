@@ -7,6 +7,7 @@ use std::time::Duration;
 use quipu_rdb::{Error, Input};
 use quipu_store::Reply;
 
+use crate::net::resp::write_command;
 use crate::net::tls::{ALERT, unreadable};
 
 /// Size of the buffer for commands.
@@ -33,13 +34,7 @@ impl Pipe {
     }
 
     pub(super) fn send(&mut self, args: &[&[u8]]) -> io::Result<()> {
-        write!(self.commands, "*{}\r\n", args.len())?;
-        for arg in args {
-            write!(self.commands, "${}\r\n", arg.len())?;
-            self.commands.write_all(arg)?;
-            self.commands.write_all(b"\r\n")?;
-        }
-        Ok(())
+        write_command(&mut self.commands, args)
     }
 
     /// Reads the next reply.

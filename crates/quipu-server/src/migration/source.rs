@@ -1,11 +1,13 @@
 //! Connections to the Redis that a site follows.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use quipu_rdb::{Error, Input};
+
+use crate::net::resp::encode;
 
 /// Time for a connection, and for a reply while a client waits.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,12 +84,7 @@ pub fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
 }
 
 pub(super) fn request(output: &mut TcpStream, args: &[&str]) -> io::Result<()> {
-    let mut request = format!("*{}\r\n", args.len());
-    for arg in args {
-        // Writing to a string does not fail.
-        let _ = write!(request, "${}\r\n{arg}\r\n", arg.len());
-    }
-    output.write_all(request.as_bytes())
+    output.write_all(&encode(args))
 }
 
 /// Reads a reply of one line, or its error.

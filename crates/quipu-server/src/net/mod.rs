@@ -1,10 +1,10 @@
 //! Sockets and wire formats, without any state of the server.
 //!
 //! - `stream.rs`, `tls.rs`, `limits.rs`: plain and encrypted connections, certificates, open files.
-//! - `resp.rs`, `writer.rs`: the Redis protocol.
+//! - `resp.rs`: the Redis protocol.
 //! - `framing.rs`, `signal.rs`: the messages between sites, and those about the link itself.
 //!
-//! Imports: `config`.
+//! Imports: `config`, `tasks`.
 
 pub(crate) mod framing;
 pub(crate) mod limits;
@@ -12,4 +12,3 @@ pub(crate) mod resp;
 pub(crate) mod signal;
 pub(crate) mod stream;
 pub(crate) mod tls;
-pub(crate) mod writer;

@@ -1,27 +1,28 @@
-//! RESP, the protocol of Redis: requests in, replies out.
+//! RESP, the protocol of Redis: the parser of requests and the writer of replies.
 
+use std::io::{self, Write};
+
+use quipu_store::Output;
 use smallvec::SmallVec;
 
-pub(crate) use super::writer::Writer;
-
-/// Longest argument, in bytes, as in Redis.
+/// Maximum length of an argument, in bytes, as in Redis.
 pub(crate) const ARGUMENT: usize = 512 << 20;
 
 /// Maximum number of arguments of one command. More do not fit into 1 GB.
-const ARGUMENTS: usize = (1 << 30) / SHORTEST;
+const MAX_ARGS: usize = (1 << 30) / MIN_ARG_SIZE;
 
 /// Maximum number of digits of a number that is read the fast way.
-const SHORT: usize = 10;
+const MAX_FAST_DIGITS: usize = 10;
 
-/// Longest line: an inline command, or a length.
-const LINE: usize = 64 << 10;
+/// Maximum length of a line, which is an inline command or a length.
+const MAX_LINE: usize = 64 << 10;
 
-/// The limits for clients that have not given the password yet, as in Redis.
-const STRANGERS_ARGUMENT: usize = 16 << 10;
-const STRANGERS_ARGUMENTS: usize = 10;
+/// The limits for clients that have not authenticated, as in Redis.
+const MAX_UNAUTHENTICATED_LENGTH: usize = 16 << 10;
+const MAX_UNAUTHENTICATED_ARGS: usize = 10;
 
-/// Fewest bytes of an argument: `$0`, an end of line, and another one.
-const SHORTEST: usize = 6;
+/// Minimum size of an encoded argument: `$0`, an end of line, and another one.
+const MIN_ARG_SIZE: usize = 6;
 
 /// The arguments of a command, in the buffer that they were read into.
 pub(crate) type Args<'a> = SmallVec<[&'a [u8]; 4]>;
@@ -53,9 +54,9 @@ pub(crate) fn parse(buffer: &[u8], is_authorized: bool) -> Request<'_> {
 #[inline]
 pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a [u8]) -> Option<Args<'a>> {
     let next = buffer.get(..previous.len())?;
-    let place = |arg: &[u8]| arg.as_ptr().addr() - previous.as_ptr().addr();
+    let offset = |arg: &[u8]| arg.as_ptr().addr() - previous.as_ptr().addr();
     // Often only the last argument differs.
-    let last = place(args.last()?);
+    let last = offset(args.last()?);
     let only_last_differs = next[..last] == previous[..last];
     let mut similar = match args.len() {
         // This needs no call that copies.
@@ -64,7 +65,7 @@ pub(crate) fn parse_similar<'a>(previous: &'a [u8], args: &Args<'a>, buffer: &'a
     };
     let mut at = 0;
     for (new, arg) in similar.iter_mut().zip(args) {
-        let begin = place(arg);
+        let begin = offset(arg);
         if !only_last_differs && next[at..begin] != previous[at..begin] {
             return None;
         }
@@ -83,16 +84,16 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
     };
     // A negative length is an empty command, as in Redis.
     let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
-    if count > ARGUMENTS {
+    if count > MAX_ARGS {
         return invalid("invalid multibulk length");
     }
-    if !is_authorized && count > STRANGERS_ARGUMENTS {
+    if !is_authorized && count > MAX_UNAUTHENTICATED_ARGS {
         return invalid("unauthenticated multibulk length");
     }
     let mut args = Args::new();
     for left in (0..count).rev() {
         match buffer.get(at) {
-            None => return Request::Partial(at + SHORTEST * (left + 1)),
+            None => return Request::Partial(at + MIN_ARG_SIZE * (left + 1)),
             Some(b'$') => {}
             Some(other) => {
                 return invalid(&format!("expected '$', got '{}'", char::from(*other)));
@@ -101,7 +102,7 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
         let (length, after) = match number(buffer, at) {
             ParsedNumber::Is(length, after) => (length, after),
             ParsedNumber::Partial => {
-                return Request::Partial((at + SHORTEST * (left + 1)).max(buffer.len() + 1));
+                return Request::Partial((at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1));
             }
             ParsedNumber::Long => return invalid("too big bulk count string"),
             ParsedNumber::Invalid => return invalid("invalid bulk length"),
@@ -109,12 +110,12 @@ fn parse_array(buffer: &[u8], is_authorized: bool) -> Request<'_> {
         let Some(length) = usize::try_from(length).ok().filter(|length| *length <= ARGUMENT) else {
             return invalid("invalid bulk length");
         };
-        if !is_authorized && length > STRANGERS_ARGUMENT {
+        if !is_authorized && length > MAX_UNAUTHENTICATED_LENGTH {
             return invalid("unauthenticated bulk length");
         }
         let end = after + length + 2;
         if buffer.len() < end {
-            return Request::Partial(end + SHORTEST * left);
+            return Request::Partial(end + MIN_ARG_SIZE * left);
         }
         args.push(&buffer[after..after + length]);
         at = end;
@@ -149,7 +150,7 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
         return Some((10 * i64::from(ten - b'0') + i64::from(one - b'0'), 4));
     }
     let mut number = 0;
-    for (at, byte) in line.iter().take(SHORT).enumerate() {
+    for (at, byte) in line.iter().take(MAX_FAST_DIGITS).enumerate() {
         match byte {
             b'0'..=b'9' if at == 0 || number > 0 => number = 10 * number + i64::from(byte - b'0'),
             b'\r' if at > 0 && line.len() > at + 1 => return Some((number, at + 2)),
@@ -160,7 +161,7 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
 }
 
 fn long_number(line: &[u8], at: usize) -> ParsedNumber {
-    let Some(end) = line.iter().take(LINE).position(|byte| *byte == b'\r') else {
+    let Some(end) = line.iter().take(MAX_LINE).position(|byte| *byte == b'\r') else {
         return if line.len() > 32 { ParsedNumber::Long } else { ParsedNumber::Partial };
     };
     if line.len() < end + 2 {
@@ -177,14 +178,14 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
 
 /// Reads a command from a line of text, as people type it into telnet.
 fn parse_line(buffer: &[u8]) -> Request<'_> {
-    let Some(end) = buffer.iter().take(LINE).position(|byte| *byte == b'\n') else {
-        let is_long = buffer.len() >= LINE;
+    let Some(end) = buffer.iter().take(MAX_LINE).position(|byte| *byte == b'\n') else {
+        let is_long = buffer.len() >= MAX_LINE;
         return if is_long { invalid("too big inline request") } else { Request::Partial(buffer.len() + 1) };
     };
     let mut rest = buffer[..end].trim_ascii();
     let mut args = Vec::new();
     while !rest.is_empty() {
-        let Some((arg, after)) = line_word(rest) else { return invalid("unbalanced quotes in request") };
+        let Some((arg, after)) = inline_arg(rest) else { return invalid("unbalanced quotes in request") };
         args.push(arg);
         rest = after.trim_ascii_start();
     }
@@ -193,7 +194,7 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
 
 /// Returns the first argument of a line, which ends at a space outside quotes or at a closing quote, and the rest of the
 /// line.
-fn line_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+fn inline_arg(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let (mut arg, mut rest, mut quote) = (Vec::new(), line, None);
     loop {
         rest = match (quote, rest) {
@@ -237,6 +238,23 @@ fn line_word(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     }
 }
 
+/// Writes a command as a client does.
+pub(crate) fn write_command(out: &mut impl Write, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
+    write!(out, "*{}\r\n", args.len())?;
+    args.iter().map(AsRef::as_ref).try_for_each(|arg| {
+        write!(out, "${}\r\n", arg.len())?;
+        out.write_all(arg)?;
+        out.write_all(b"\r\n")
+    })
+}
+
+/// Returns the encoding of a command.
+pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    write_command(&mut bytes, args).expect("a vector accepts all bytes");
+    bytes
+}
+
 /// Decodes two hexadecimal digits.
 pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
     let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
@@ -251,6 +269,204 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 
 fn invalid<'a>(problem: &str) -> Request<'a> {
     Request::Invalid(format!("ERR Protocol error: {problem}"))
+}
+
+/// Encodes replies in version 2 or 3 of the protocol.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    pub(crate) bytes: Vec<u8>,
+    /// True for RESP3.
+    pub(crate) is_resp3: bool,
+    /// The maximum size of `bytes`. It becomes 0 when a reply exceeds it, and `bytes` is incomplete from then on.
+    limit: usize,
+}
+
+impl Default for Writer {
+    fn default() -> Self {
+        Self { bytes: Vec::new(), is_resp3: false, limit: usize::MAX }
+    }
+}
+
+impl Writer {
+    /// Sets the maximum size of the buffer. A writer that is full stays full.
+    pub(crate) fn set_limit(&mut self, bytes: usize) {
+        if !self.is_full() {
+            self.limit = bytes.max(1);
+        }
+    }
+
+    /// Returns true if the buffer has `size` bytes, or must be sent earlier to leave room for the next reply.
+    #[inline]
+    pub(crate) fn has_reached(&self, size: usize) -> bool {
+        self.bytes.len() >= size.min(self.limit / 2)
+    }
+
+    /// Returns the bytes from `start` on, if an error begins there.
+    #[inline]
+    pub(crate) fn error_at(&self, start: usize) -> Option<&[u8]> {
+        self.bytes.get(start..).filter(|reply| reply.first() == Some(&b'-'))
+    }
+
+    /// Frees everything from `start` on, which is incomplete after the limit was exceeded.
+    pub(crate) fn discard_from(&mut self, start: usize) {
+        self.bytes.truncate(start);
+        self.bytes.shrink_to_fit();
+    }
+
+    /// Makes room for more bytes. Returns false if they exceed the limit, or the system has no memory for them.
+    #[inline]
+    fn reserve(&mut self, more: usize) -> bool {
+        self.bytes.len() + more <= self.bytes.capacity().min(self.limit) || self.grow(more)
+    }
+
+    #[cold]
+    fn grow(&mut self, more: usize) -> bool {
+        let length = self.bytes.len();
+        let capacity = (length + more).max(2 * length).max(256).min(self.limit);
+        let fits = length + more <= self.limit && self.bytes.try_reserve_exact(capacity - length).is_ok();
+        if !fits {
+            self.limit = 0;
+        }
+        fits
+    }
+
+    #[inline]
+    fn put(&mut self, bytes: &[u8]) {
+        if self.reserve(bytes.len()) {
+            self.bytes.extend_from_slice(bytes);
+        }
+    }
+
+    fn line(&mut self, mark: u8, text: &[u8]) {
+        if self.reserve(text.len() + 3) {
+            self.bytes.push(mark);
+            self.bytes.extend_from_slice(text);
+            self.bytes.extend_from_slice(b"\r\n");
+        }
+    }
+
+    #[inline]
+    fn payload(&mut self, bytes: &[u8]) {
+        if self.reserve(bytes.len() + 2) {
+            self.bytes.extend_from_slice(bytes);
+            self.bytes.extend_from_slice(b"\r\n");
+        }
+    }
+
+    #[inline]
+    fn head(&mut self, mark: u8, number: i64) {
+        match u8::try_from(number) {
+            Ok(one @ 0..10) => self.put(&[mark, b'0' + one, b'\r', b'\n']),
+            Ok(two @ 10..100) => {
+                self.put(&[mark, b'0' + two / 10, b'0' + two % 10, b'\r', b'\n']);
+            }
+            _ => self.line(mark, itoa::Buffer::new().format(number).as_bytes()),
+        }
+    }
+
+    fn length(&mut self, mark: u8, length: usize) {
+        self.head(mark, i64::try_from(length).unwrap_or(i64::MAX));
+    }
+
+    /// Writes a text that clients show as it is.
+    pub(crate) fn text(&mut self, text: &[u8]) {
+        self.verbatim(*b"txt", text);
+    }
+
+    /// Begins a message that is not a reply.
+    pub(crate) fn push(&mut self, length: usize) {
+        self.length(if self.is_resp3 { b'>' } else { b'*' }, length);
+    }
+}
+
+impl Output for Writer {
+    fn is_full(&self) -> bool {
+        self.limit == 0
+    }
+
+    fn status(&mut self, text: &str) {
+        self.line(b'+', text.as_bytes());
+    }
+
+    /// Errors can repeat input of clients, so line breaks are removed.
+    fn error(&mut self, text: &str) {
+        self.line(b'-', text.replace(['\r', '\n'], " ").as_bytes());
+    }
+
+    fn integer(&mut self, value: i64) {
+        self.head(b':', value);
+    }
+
+    fn bulk(&mut self, value: &[u8]) {
+        self.length(b'$', value.len());
+        self.payload(value);
+    }
+
+    fn number(&mut self, text: &str) {
+        if self.is_resp3 { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
+    }
+
+    fn boolean(&mut self, value: bool) {
+        if self.is_resp3 {
+            self.put(if value { b"#t\r\n" } else { b"#f\r\n" });
+        } else {
+            self.integer(value.into());
+        }
+    }
+
+    fn big_number(&mut self, digits: &str) {
+        if self.is_resp3 { self.line(b'(', digits.as_bytes()) } else { self.bulk(digits.as_bytes()) }
+    }
+
+    fn verbatim(&mut self, [first, second, third]: [u8; 3], text: &[u8]) {
+        if self.is_resp3 {
+            self.length(b'=', text.len() + 4);
+            self.put(&[first, second, third, b':']);
+            self.payload(text);
+        } else {
+            self.bulk(text);
+        }
+    }
+
+    fn null(&mut self) {
+        self.put(if self.is_resp3 { b"_\r\n" } else { b"$-1\r\n" });
+    }
+
+    fn null_array(&mut self) {
+        self.put(if self.is_resp3 { b"_\r\n" } else { b"*-1\r\n" });
+    }
+
+    fn array(&mut self, length: usize) {
+        self.length(b'*', length);
+    }
+
+    fn map(&mut self, pairs: usize) {
+        if self.is_resp3 { self.length(b'%', pairs) } else { self.length(b'*', 2 * pairs) }
+    }
+
+    fn set(&mut self, length: usize) {
+        self.length(if self.is_resp3 { b'~' } else { b'*' }, length);
+    }
+
+    fn pairs(&mut self, pairs: usize) {
+        self.length(b'*', if self.is_resp3 { pairs } else { 2 * pairs });
+    }
+
+    fn pair(&mut self) {
+        if self.is_resp3 {
+            self.length(b'*', 2);
+        }
+    }
+
+    fn streams(&mut self, streams: usize) {
+        self.length(if self.is_resp3 { b'%' } else { b'*' }, streams);
+    }
+
+    fn stream(&mut self) {
+        if !self.is_resp3 {
+            self.length(b'*', 2);
+        }
+    }
 }
 
 #[cfg(test)]
