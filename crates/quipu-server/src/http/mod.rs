@@ -59,9 +59,9 @@ use self::guard::Rules;
 use self::problem::Problem;
 use self::timeouts::{TimedWriter, read_body};
 use crate::StartError;
-use crate::net::stream::{ReadEnd, open, plain};
+use crate::net::stream::{ReadEnd, accept, open, plain};
 use crate::registry::buffers::{Buffer, Buffers};
-use crate::tasks::{Boxed, TICK, block_on, isolate, spawn};
+use crate::tasks::{Boxed, block_on, isolate, spawn};
 
 /// The timeout of [`serve_router`].
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -122,11 +122,7 @@ impl HttpListener {
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let rules = Rc::new(self.rules);
         loop {
-            let Ok((socket, address)) = self.listener.accept().await else {
-                // The process is out of file descriptors. Some will soon be free again.
-                tokio::time::sleep(TICK).await;
-                continue;
-            };
+            let (socket, address) = accept(&self.listener).await;
             let client = server.borrow_mut().admit(&socket, address);
             if let Ok(client) = client {
                 let (server, router, rules) = (Rc::clone(&server), self.router.clone(), Rc::clone(&rules));
@@ -187,10 +183,7 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
     block_on(Box::pin(async move {
         let listener = TcpListener::from_std(listener).map_err(StartError::Runtime)?;
         loop {
-            let Ok((socket, _)) = listener.accept().await else {
-                tokio::time::sleep(TICK).await;
-                continue;
-            };
+            let (socket, _) = accept(&listener).await;
             let router = router.clone();
             spawn(async move {
                 let respond = |request: hyper::Request<Incoming>| -> Responding {

@@ -17,9 +17,9 @@ use super::resp::{Request, parse};
 pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 
 /// Memory that is allocated before the content of a message arrives, in bytes.
-const FIRST: usize = 64 << 10;
+const INITIAL_CAPACITY: usize = 64 << 10;
 
-/// Sends a message, however long that takes. Both ends report regularly, so a link whose other end is gone ends because
+/// Sends a message, however long that takes. Both ends send heartbeats, so a link whose other end is gone ends because
 /// nothing more is received.
 pub(crate) async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
     let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
@@ -35,24 +35,22 @@ pub(crate) fn frame(mut bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Receives a message of at most `longest` bytes.
+/// Receives a message of at most `max_length` bytes.
 pub(crate) async fn receive<T: DeserializeOwned>(
     reader: &mut (impl AsyncRead + Unpin),
-    longest: usize,
+    max_length: usize,
 ) -> io::Result<T> {
-    let content = receive_bytes(reader, longest).await?;
+    let content = receive_bytes(reader, max_length).await?;
     postcard::from_bytes(&content).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Receives the encoded content of a message.
 pub(crate) async fn receive_bytes(
     reader: &mut (impl AsyncRead + Unpin),
-    longest: usize,
+    max_length: usize,
 ) -> io::Result<Vec<u8>> {
-    let mut head = [0; 4];
-    head.copy_from_slice(&read(reader, 4).await?);
-    let length = u32::from_le_bytes(head) as usize;
-    if length > longest {
+    let length = read(reader, 4).await?.as_slice().read_u32_le().await? as usize;
+    if length > max_length {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "a message that is too long"));
     }
     read(reader, length).await
@@ -60,7 +58,7 @@ pub(crate) async fn receive_bytes(
 
 /// Reads exactly this many bytes. Memory is allocated for bytes that have arrived, not for the announced length.
 async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Result<Vec<u8>> {
-    let mut content = Vec::with_capacity(length.min(FIRST));
+    let mut content = Vec::with_capacity(length.min(INITIAL_CAPACITY));
     let mut rest = reader.take(length as u64);
     while content.len() < length {
         if with_timeout(rest.read_buf(&mut content)).await? == 0 {

@@ -8,7 +8,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
 /// Files that the server needs beside the connections of clients: the WAL, snapshots, and links to other sites.
-const OWN: u64 = 200;
+const RESERVED_FILES: u64 = 200;
 
 /// The number of unanswered keepalive probes after which a connection ends. As in Redis.
 const PROBES: u16 = 3;
@@ -16,7 +16,7 @@ const PROBES: u16 = 3;
 /// Raises the limit of open files as far as this many clients need it. Returns the number of clients for which it
 /// suffices. Without free files the server could neither write its WAL nor link to other sites.
 pub(crate) fn reserve_files(clients: usize) -> usize {
-    let wanted = u64::try_from(clients).unwrap_or(u64::MAX).saturating_add(OWN);
+    let wanted = u64::try_from(clients).unwrap_or(u64::MAX).saturating_add(RESERVED_FILES);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let mut limit = current.unwrap_or(u64::MAX);
     if limit < wanted {
@@ -25,8 +25,8 @@ pub(crate) fn reserve_files(clients: usize) -> usize {
             limit = higher;
         }
     }
-    let most = usize::try_from(limit.saturating_sub(OWN)).unwrap_or(usize::MAX);
-    clients.min(most.max(1))
+    let available = usize::try_from(limit.saturating_sub(RESERVED_FILES)).unwrap_or(usize::MAX);
+    clients.min(available.max(1))
 }
 
 /// Enables TCP keepalive, which ends a connection whose other end has disappeared. It begins after `seconds`, unless that is 0.
@@ -50,19 +50,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_leave_files_for_the_log() {
+    fn clients_leave_files_for_the_wal() {
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        setrlimit(Resource::Nofile, Rlimit { current: Some(OWN + 50), maximum }).unwrap();
+        setrlimit(Resource::Nofile, Rlimit { current: Some(RESERVED_FILES + 50), maximum }).unwrap();
         assert_eq!(reserve_files(50), 50);
         assert_eq!(reserve_files(60), 60);
-        assert_eq!(getrlimit(Resource::Nofile).current, Some(OWN + 60));
+        assert_eq!(getrlimit(Resource::Nofile).current, Some(RESERVED_FILES + 60));
         if let Some(maximum) = maximum {
-            assert_eq!(reserve_files(usize::MAX), usize::try_from(maximum - OWN).unwrap());
+            assert_eq!(reserve_files(usize::MAX), usize::try_from(maximum - RESERVED_FILES).unwrap());
         }
     }
 
     #[tokio::test]
-    async fn the_system_looks_for_clients_that_are_gone() {
+    async fn keepalive_is_enabled() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         set_keepalive(&socket, 300).unwrap();

@@ -18,7 +18,7 @@ pub(crate) enum Signal<'a> {
         received: u64,
         /// True if forwarded commands publish faster than the site's links can carry.
         is_overloaded: bool,
-        /// True while a script runs. The site sends no reports until its end.
+        /// True while a script runs. The site sends no heartbeats until its end.
         is_busy: bool,
         /// True if the site evicts keys when its memory is full.
         may_evict: bool,

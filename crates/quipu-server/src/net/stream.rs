@@ -3,21 +3,24 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf, ReadHalf, WriteHalf, split};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::time::timeout;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::{TlsAcceptor, TlsStream};
+
+use crate::tasks::TICK;
 
 /// The first byte of every encrypted connection. No command begins with it.
 const HANDSHAKE: u8 = 0x16;
 
-/// Longest time for the exchange of keys, and for the last arguments of a connection.
-const HURRY: Duration = Duration::from_secs(10);
+/// The timeout of the TLS handshake, and of the alert that closes a connection.
+const TLS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The receiving half.
 pub(crate) enum ReadEnd {
@@ -44,8 +47,19 @@ pub(crate) enum WriteEnd {
     Memory(RefCell<Vec<u8>>),
 }
 
-/// Longest time in which a new connection shows that it is encrypted. One that begins later is not.
-const FIRST: Duration = Duration::from_secs(2);
+/// The time in which a new connection must begin its TLS handshake. After that, it counts as plain.
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Waits for the next connection.
+pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    loop {
+        match listener.accept().await {
+            Ok(connection) => return connection,
+            // The process is out of file descriptors. Some will soon be free again.
+            Err(_) => sleep(TICK).await,
+        }
+    }
+}
 
 /// Begins a connection that was accepted. With an acceptor, clients can use TLS, and must do so if `is_required` is true.
 pub(crate) async fn open(
@@ -55,7 +69,7 @@ pub(crate) async fn open(
 ) -> io::Result<(ReadEnd, WriteEnd)> {
     match acceptor {
         Some(acceptor) if is_required || is_encrypted(&socket).await => {
-            encrypted(timeout(HURRY, acceptor.accept(socket)).await??.into())
+            encrypted(timeout(TLS_TIMEOUT, acceptor.accept(socket)).await??.into())
         }
         _ => Ok(plain(socket)),
     }
@@ -69,15 +83,15 @@ pub(crate) fn plain(socket: TcpStream) -> (ReadEnd, WriteEnd) {
 
 async fn is_encrypted(socket: &TcpStream) -> bool {
     let mut first = [0];
-    matches!(timeout(FIRST, socket.peek(&mut first)).await, Ok(Ok(1))) && first[0] == HANDSHAKE
+    matches!(timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await, Ok(Ok(1))) && first[0] == HANDSHAKE
 }
 
 /// Splits an encrypted connection.
 pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, WriteEnd)> {
-    let (binding, label) = ([0; 32], b"EXPORTER-quipu-link");
+    let label = b"EXPORTER-quipu-link";
     let binding = match &stream {
-        TlsStream::Client(stream) => stream.get_ref().1.export_keying_material(binding, label, None),
-        TlsStream::Server(stream) => stream.get_ref().1.export_keying_material(binding, label, None),
+        TlsStream::Client(stream) => stream.get_ref().1.export_keying_material([0; 32], label, None),
+        TlsStream::Server(stream) => stream.get_ref().1.export_keying_material([0; 32], label, None),
     };
     let has_certificate = stream.get_ref().1.peer_certificates().is_some();
     let session = TlsSession { binding: binding.map_err(io::Error::other)?, has_certificate };
@@ -153,37 +167,33 @@ impl WriteEnd {
         }
     }
 
-    /// Tells the other end that an encrypted connection was not cut off.
+    fn inner(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
+        Pin::new(match self {
+            Self::Plain(writer) => writer,
+            Self::Tls(writer) => writer.get_mut(),
+            Self::Memory(sent) => sent.get_mut(),
+        })
+    }
+
+    /// Sends the `close_notify` alert of TLS, which shows that no bytes were lost.
     pub(crate) async fn close(mut self) {
         if matches!(self, Self::Tls(_)) {
             // The other end may have gone.
-            let _ = timeout(HURRY, self.shutdown()).await;
+            let _ = timeout(TLS_TIMEOUT, self.shutdown()).await;
         }
     }
 }
 
 impl AsyncWrite for WriteEnd {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Plain(writer) => Pin::new(writer).poll_write(cx, bytes),
-            Self::Tls(writer) => Pin::new(writer.get_mut()).poll_write(cx, bytes),
-            Self::Memory(sent) => Pin::new(sent.get_mut()).poll_write(cx, bytes),
-        }
+        self.get_mut().inner().poll_write(cx, bytes)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Plain(writer) => Pin::new(writer).poll_flush(cx),
-            Self::Tls(writer) => Pin::new(writer.get_mut()).poll_flush(cx),
-            Self::Memory(sent) => Pin::new(sent.get_mut()).poll_flush(cx),
-        }
+        self.get_mut().inner().poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Plain(writer) => Pin::new(writer).poll_shutdown(cx),
-            Self::Tls(writer) => Pin::new(writer.get_mut()).poll_shutdown(cx),
-            Self::Memory(sent) => Pin::new(sent.get_mut()).poll_shutdown(cx),
-        }
+        self.get_mut().inner().poll_shutdown(cx)
     }
 }
