@@ -4,12 +4,12 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use quipu_store::Output;
 use tokio::sync::{mpsc, oneshot};
 
-use super::events::Watch;
+use super::json::{Reply, conversion_size, read_replies};
 use super::problem::{Problem, TOO_LARGE, TOO_LARGE_FOR_JSON};
-use super::reply::{self, Reply};
 use crate::client::connection::Connection;
 use crate::client::session::Session;
 use crate::net::resp::Writer;
@@ -19,75 +19,50 @@ use crate::registry::client::Client;
 use crate::registry::outgoing::Outgoing;
 use crate::server::Server;
 use crate::server::handle::ServerHandle;
+use crate::tasks::Boxed;
 
 /// The memory that the conversion of replies to JSON may take: twice the limit of the replies, within these bounds.
 const MIN_CONVERSION: usize = 1 << 20;
 const MAX_CONVERSION: usize = 512 << 20;
 
-/// Work for the thread of the store.
-pub(super) enum Job {
-    /// Forgets the previous request, and logs in with a command.
-    Begin(Vec<u8>, oneshot::Sender<Login>),
-    /// Executes commands, and returns their replies.
-    Run(Vec<u8>, oneshot::Sender<Vec<u8>>),
-    Ask(Box<dyn FnOnce(&mut Server) + Send>),
-    Watch(Watch),
-}
+/// Work for the client. Only the closure changes threads, so its future need not be `Send`.
+type Job = Box<dyn for<'a> FnOnce(&'a mut Caller) -> Boxed<'a, ()> + Send>;
 
-/// The result of a login.
-#[derive(Default)]
-pub(super) struct Login {
-    reply: Vec<u8>,
-    /// True if no password was needed.
-    pub(super) is_open: bool,
-    /// True if the client may execute commands.
-    pub(super) is_authorized: bool,
-}
-
-/// The way from a request to the client that runs it. If that client is gone, its connection has ended, and nobody reads the
-/// answer.
+/// The handle with which requests reach their client. If that client is gone, its connection has ended, and nobody reads the response.
 #[derive(Clone)]
-pub(super) struct CallerHandle(pub(super) mpsc::Sender<Job>);
+pub(super) struct CallerHandle(mpsc::Sender<Job>);
 
 impl CallerHandle {
-    /// Begins a request. `command` logs in, if there is a login.
-    pub(super) async fn begin(&self, command: Option<Vec<u8>>) -> Result<Login, Problem> {
+    /// Returns a handle, and the jobs for [`Caller::work`].
+    pub(super) fn channel() -> (Self, mpsc::Receiver<Job>) {
+        let (sender, jobs) = mpsc::channel(1);
+        (Self(sender), jobs)
+    }
+
+    /// Queues a job. The receiver gets its result.
+    pub(super) fn submit<T: Send + 'static>(
+        &self,
+        job: impl AsyncFnOnce(&mut Caller) -> T + Send + 'static,
+    ) -> impl Future<Output = oneshot::Receiver<T>> + Send {
         let (sender, result) = oneshot::channel();
-        let _ = self.0.send(Job::Begin(command.unwrap_or_default(), sender)).await;
-        let login = result.await.unwrap_or_default();
-        match reply::read(&login.reply).pop() {
-            Some(Reply::Error(error)) => Err(Problem::of_reply(&error)),
-            _ => Ok(login),
-        }
+        let job: Job = Box::new(|caller| Box::pin(async move { _ = sender.send(job(caller).await) }));
+        self.0.send(job).map(|_| result)
     }
 
     /// Executes encoded commands.
     pub(super) async fn run(&self, input: Vec<u8>) -> Vec<Reply> {
-        let (sender, result) = oneshot::channel();
-        let _ = self.0.send(Job::Run(input, sender)).await;
-        reply::read(&result.await.unwrap_or_default())
+        let replies = self.submit(async move |caller| caller.run(input).await).await;
+        read_replies(&replies.await.unwrap_or_default())
     }
 
-    /// Asks the server for something that is no command.
-    pub(super) async fn ask<T: Default + Send + 'static>(
-        &self,
-        question: impl FnOnce(&mut Server) -> T + Send + 'static,
-    ) -> T {
-        let (sender, result) = oneshot::channel();
-        let ask = Box::new(|server: &mut Server| _ = sender.send(question(server)));
-        let _ = self.0.send(Job::Ask(ask)).await;
+    /// Calls a function with the server.
+    pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
+        let result = self.submit(async move |caller| query(&mut caller.server.borrow_mut())).await;
         result.await.unwrap_or_default()
     }
 }
 
-impl Default for CallerHandle {
-    /// Returns the way to a client that is gone.
-    fn default() -> Self {
-        Self(mpsc::channel(1).0)
-    }
-}
-
-/// The client.
+/// The client of one connection.
 pub(super) struct Caller {
     pub(super) server: ServerHandle,
     pub(super) session: Session,
@@ -105,19 +80,19 @@ impl Caller {
     /// Does all jobs until the connection ends.
     pub(super) async fn work(&mut self, mut jobs: mpsc::Receiver<Job>) {
         while let Some(job) = jobs.recv().await {
-            match job {
-                Job::Begin(command, result) => {
-                    self.session.reset(&mut self.server.borrow_mut());
-                    self.session.out.is_resp3 = true;
-                    let is_open = self.session.is_authorized;
-                    let reply = self.run(command).await;
-                    let is_authorized = self.session.is_authorized;
-                    let _ = result.send(Login { reply, is_open, is_authorized });
-                }
-                Job::Run(input, reply) => _ = reply.send(self.run(input).await),
-                Job::Ask(ask) => ask(&mut self.server.borrow_mut()),
-                Job::Watch(watch) => watch.follow(self).await,
-            }
+            job(self).await;
+        }
+    }
+
+    /// Begins a request with a new session, and executes `auth` unless it is empty. Returns true if no password was needed.
+    pub(super) async fn log_in(&mut self, auth: Vec<u8>) -> Result<bool, Problem> {
+        self.session.reset(&mut self.server.borrow_mut());
+        self.session.out.is_resp3 = true;
+        let is_open = self.session.is_authorized;
+        match read_replies(&self.run(auth).await).pop() {
+            Some(Reply::Error(error)) => Err(Problem::of_reply(&error)),
+            _ if self.session.is_authorized => Ok(is_open),
+            _ => Err(Problem::no_password()),
         }
     }
 
@@ -137,13 +112,8 @@ impl Caller {
             replies.extend(format!("-{TOO_LARGE}: the command was executed\r\n").into_bytes());
         }
         let mut server = self.server.borrow_mut();
-        let limit = self
-            .session
-            .client
-            .reply_limit(server.global.config.max_memory)
-            .saturating_mul(2)
-            .clamp(MIN_CONVERSION, MAX_CONVERSION);
-        if reply::conversion_size(&replies) > limit {
+        let limit = self.session.client.reply_limit(server.global.config.max_memory);
+        if conversion_size(&replies) > limit.saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION) {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
         // The replies count until they have become a response.

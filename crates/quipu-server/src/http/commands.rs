@@ -5,11 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::call::Call;
-use super::endpoint::{Endpoint, Json};
+use super::endpoint::{Call, Endpoint, Json};
+use super::json::{Reply, Text};
 use super::problem::{Problem, TOO_LARGE_FOR_JSON};
-use super::reply::Reply;
-use super::value::Text;
 use crate::net::resp::encode;
 
 /// A command, such as `["INCR", "x"]`, or a list of commands.
@@ -36,10 +34,9 @@ pub(super) enum Outcome {
     Error(String),
 }
 
-const ABOUT: &str = "Execute a command, or a batch of commands. MULTI and EXEC make the batch a transaction.";
-
-pub(super) fn endpoints() -> [Endpoint; 1] {
-    [Endpoint::new(Method::POST, "/v1/commands", ABOUT, execute)]
+pub(super) fn endpoint() -> Endpoint {
+    let about = "Execute a command, or a batch of commands. MULTI and EXEC make the batch a transaction.";
+    Endpoint::new(Method::POST, "/v1/commands", about, execute)
 }
 
 async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Problem> {
@@ -49,8 +46,8 @@ async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Proble
         Commands::Several(several) => several.iter().any(Vec::is_empty),
     };
     if is_empty {
-        let (detail, cure) = ("a command is empty", "send a command such as `[\"INCR\", \"x\"]`");
-        return Err(Problem::new(StatusCode::BAD_REQUEST, detail, cure));
+        let cure = "send a command such as `[\"INCR\", \"x\"]`";
+        return Err(Problem::new(StatusCode::BAD_REQUEST, "a command is empty", cure));
     }
     let several = match commands {
         Commands::One(args) => {
@@ -59,7 +56,7 @@ async fn execute(call: Call, commands: Commands) -> Result<Json<Results>, Proble
         }
         Commands::Several(several) => several,
     };
-    let input = several.iter().flat_map(|args| encode(&args.iter().map(|arg| &arg.0).collect::<Vec<_>>()));
+    let input = several.iter().flat_map(|args| encode(args));
     let mut results: Vec<Outcome> = call.caller.run(input.collect()).await.into_iter().map(outcome).collect();
     if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));

@@ -1,4 +1,4 @@
-//! The list of endpoints. Both the router and the OpenAPI description are made from it, so neither can lack one.
+//! Endpoints and their requests. The router and the OpenAPI description are made from one list, so neither can lack one.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,9 +16,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::call::Call;
+use super::caller::CallerHandle;
+use super::json::{Reply, Text};
 use super::problem::Problem;
-use super::value::Text;
+use crate::net::resp::encode;
 
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
@@ -30,17 +31,75 @@ pub(super) struct Endpoint {
     pub(super) path: &'static str,
     pub(super) about: &'static str,
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
-    pub(super) output: fn(&mut SchemaGenerator) -> Option<Schema>,
+    pub(super) output: fn(&mut SchemaGenerator) -> Schema,
     pub(super) media: &'static str,
-    start: Arc<dyn Fn(Call, Input) -> Result<Answering, Problem> + Send + Sync>,
+    start: Arc<dyn Fn(Call, &Request) -> Result<Answering, Problem> + Send + Sync>,
+}
+
+/// A request, as its endpoint sees it.
+pub(super) struct Call {
+    pub(super) caller: CallerHandle,
+    /// The variable parts of the path, decoded.
+    parts: Vec<Vec<u8>>,
+    /// The id of an event that must count once, however often it is repeated.
+    id: Option<Vec<u8>>,
+}
+
+impl Call {
+    /// Reads the parts of the path that have names in `template`.
+    fn new(template: &str, request: &Request) -> Self {
+        let both = template.split('/').zip(request.uri().path().split('/'));
+        let parts = both.filter(|(name, _)| name.starts_with('{')).map(|(_, part)| decode(part));
+        Self {
+            caller: request.extensions().get::<CallerHandle>().cloned().expect("the connection adds it"),
+            parts: parts.collect(),
+            id: request.headers().get("idempotency-key").map(|id| id.as_bytes().to_vec()),
+        }
+    }
+
+    pub(super) fn id(&self) -> Option<&[u8]> {
+        self.id.as_deref()
+    }
+
+    pub(super) fn key(&self) -> &[u8] {
+        self.parts.first().map_or(&[], Vec::as_slice)
+    }
+
+    /// The field or member after the key.
+    pub(super) fn member(&self) -> &[u8] {
+        self.parts.get(1).map_or(&[], Vec::as_slice)
+    }
+
+    /// Refuses a request that must count once, at a path that cannot promise it.
+    pub(super) fn refuse_id(&self) -> Result<(), Problem> {
+        if self.id.is_none() {
+            return Ok(());
+        }
+        let detail = "this path does not support the header `Idempotency-Key`";
+        Err(Problem::new(StatusCode::BAD_REQUEST, detail, "use a counter (/v1/counters), or omit the header"))
+    }
+
+    /// Executes a command whose first arguments are the variable parts of the path.
+    pub(super) async fn run_on_path(&self, name: &str, more: &[&[u8]]) -> Result<Reply, Problem> {
+        let parts: Vec<_> = self.parts.iter().map(Vec::as_slice).collect();
+        self.run(&[&[name.as_bytes()], &parts[..], more].concat()).await
+    }
+
+    /// Executes a command. An error reply is a problem.
+    pub(super) async fn run(&self, args: &[&[u8]]) -> Result<Reply, Problem> {
+        match self.caller.run(encode(args)).await.pop() {
+            Some(Reply::Error(error)) => Err(Problem::of_call(args, &error)),
+            reply => Ok(reply.unwrap_or(Reply::Null)),
+        }
+    }
 }
 
 /// A successful response.
 pub(super) trait Answer: Send {
-    /// The type of its body. Empty if it has none.
+    /// The media type of the body. Empty if there is no body.
     const MEDIA: &'static str;
-
-    fn schema(generator: &mut SchemaGenerator) -> Option<Schema>;
+    /// The type whose schema describes the body.
+    type Content: JsonSchema;
 
     fn body(self) -> Body;
 }
@@ -50,10 +109,7 @@ pub(super) struct Json<T>(pub(super) T);
 
 impl<T: Serialize + JsonSchema + Send> Answer for Json<T> {
     const MEDIA: &'static str = "application/json";
-
-    fn schema(generator: &mut SchemaGenerator) -> Option<Schema> {
-        Some(generator.subschema_for::<T>())
-    }
+    type Content = T;
 
     fn body(self) -> Body {
         // All values can be written, because names are texts.
@@ -66,10 +122,7 @@ pub(super) struct Done;
 
 impl Answer for Done {
     const MEDIA: &'static str = "";
-
-    fn schema(_: &mut SchemaGenerator) -> Option<Schema> {
-        None
-    }
+    type Content = ();
 
     fn body(self) -> Body {
         Body::empty()
@@ -94,16 +147,16 @@ impl Endpoint {
         F: Future<Output = Result<O, Problem>> + Send + 'static,
     {
         // Only this closure is compiled for each endpoint. `Endpoint::respond` does the rest for all.
-        let start = move |call: Call, input: Input| -> Result<Answering, Problem> {
-            let answer = run(call, input.parse()?);
+        let start = move |call: Call, request: &Request| -> Result<Answering, Problem> {
+            let answer = run(call, parse_input(request)?);
             Ok(Box::pin(async move { answer.await.map(O::body) }))
         };
         Self {
             method,
             path,
             about,
-            input: |generator| I::json_schema(generator),
-            output: O::schema,
+            input: I::json_schema,
+            output: SchemaGenerator::subschema_for::<O::Content>,
             media: O::MEDIA,
             start: Arc::new(start),
         }
@@ -117,15 +170,14 @@ impl Endpoint {
         name: &'static str,
     ) -> Self {
         Self::new(method, path, about, async move |call: Call, _: Nothing| {
-            let args: Vec<&[u8]> = std::iter::once(name.as_bytes()).chain(call.parts()).collect();
-            call.run(&args).await.map(|_| Done)
+            call.run_on_path(name, &[]).await.map(|_| Done)
         })
     }
 
     async fn respond(&self, request: Request) -> Result<Response<Body>, Problem> {
         let call = Call::new(self.path, &request);
-        let input = Input::of(&request);
-        let mut response = Response::new((self.start)(call, input)?.await?);
+        let answer = (self.start)(call, &request)?;
+        let mut response = Response::new(answer.await?);
         if self.media.is_empty() {
             *response.status_mut() = StatusCode::NO_CONTENT;
         } else {
@@ -135,29 +187,14 @@ impl Endpoint {
     }
 }
 
-/// The input of a request: the query of a GET request, otherwise the body, which may be empty.
-enum Input {
-    Query(Value),
-    Body(Bytes),
-}
-
-impl Input {
-    /// The connection has put the whole body into the request's extensions.
-    fn of(request: &Request) -> Self {
-        if request.method() == Method::GET || request.method() == Method::HEAD {
-            return Self::Query(query(request.uri()));
-        }
-        let body = request.extensions().get::<Bytes>().filter(|body| !body.trim_ascii().is_empty());
-        Self::Body(body.cloned().unwrap_or_else(|| Bytes::from_static(b"{}")))
+/// Parses the input of a request: the query of a GET request, and otherwise the body, which may be empty.
+fn parse_input<I: DeserializeOwned>(request: &Request) -> Result<I, Problem> {
+    if request.method() == Method::GET || request.method() == Method::HEAD {
+        return serde_json::from_value(query(request.uri())).map_err(|error| invalid(&error));
     }
-
-    fn parse<I: DeserializeOwned>(self) -> Result<I, Problem> {
-        let input = match self {
-            Self::Query(query) => serde_json::from_value(query),
-            Self::Body(body) => serde_json::from_slice(&body),
-        };
-        input.map_err(|error| invalid(&error))
-    }
+    // The connection has put the whole body into the extensions.
+    let body = request.extensions().get::<Bytes>().filter(|body| !body.trim_ascii().is_empty());
+    serde_json::from_slice(body.map_or(b"{}", |body| body)).map_err(|error| invalid(&error))
 }
 
 fn invalid(error: &serde_json::Error) -> Problem {
@@ -185,8 +222,8 @@ fn query(uri: &Uri) -> Value {
     Value::Object(map)
 }
 
-/// Decodes `%2F` and its relatives.
-pub(super) fn decode(text: &str) -> Vec<u8> {
+/// Decodes percent-encoded bytes.
+fn decode(text: &str) -> Vec<u8> {
     percent_decode_str(text).collect()
 }
 

@@ -5,45 +5,40 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use crate::registry::client::Push;
 use axum::body::{Body, Bytes};
 use axum::http::{Method, StatusCode};
-use hyper::body::Frame;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use futures_util::stream::poll_fn;
+use quipu_store::ordered;
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::sleep;
 
-use quipu_store::ordered;
-
-use super::call::Call;
-use super::caller::{Caller, Job};
-use super::endpoint::{Answer, Endpoint};
-use super::leaderboards::entries;
+use super::caller::Caller;
+use super::data_types::entries;
+use super::endpoint::{Answer, Call, Endpoint};
+use super::json::{Object, Reply, Text, read_replies};
 use super::problem::Problem;
-use super::reply::{self, Reply};
-use super::value::{Object, Text};
 use crate::net::resp::encode;
-use crate::pubsub::tracking::{Mode, Scope};
+use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::buffers::Buffer;
+use crate::registry::client::Push;
 
 /// Maximum number of bytes of names that wait for a reader. Beyond it, the stream ends, and the reader begins anew.
-const WAITING: usize = 8 << 20;
+const MAX_BACKLOG: usize = 8 << 20;
 
 /// Bytes that a waiting name takes beside its length.
-const NAME: usize = 64;
+const KEY_OVERHEAD: usize = 64;
 
-/// Time after which a sign of incarnation follows the last event. Many proxies close a silent connection after a minute.
-const SILENCE: Duration = Duration::from_secs(15);
+/// Time after which a keepalive comment follows the last event. Many proxies close a silent connection after a minute.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Maximum number of entries of a large value that an event shows.
-const SHOWN: &[u8] = b"1000";
-const LAST_SHOWN: &[u8] = b"999";
+const MAX_ENTRIES: &[u8] = b"1000";
+const LAST_ENTRY: &[u8] = b"999";
 
 /// The keys to follow.
 #[derive(Deserialize, JsonSchema)]
@@ -74,7 +69,7 @@ fn one_or_several<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Text
 
 /// The content of an event: a key with its present value.
 #[derive(Serialize, JsonSchema)]
-struct Event {
+pub(super) struct Event {
     key: Text,
     /// `string` (also for counters), `hash`, `set`, `zset` (a leaderboard), `list`, another type, or `none` for a missing key.
     r#type: Text,
@@ -87,39 +82,23 @@ pub(super) struct Stream(Receiver<Bytes>);
 
 impl Answer for Stream {
     const MEDIA: &'static str = "text/event-stream";
+    type Content = Event;
 
-    fn schema(generator: &mut SchemaGenerator) -> Option<Schema> {
-        Some(generator.subschema_for::<Event>())
-    }
-
-    fn body(self) -> Body {
-        Body::new(self)
+    fn body(mut self) -> Body {
+        Body::from_stream(poll_fn(move |cx| self.0.poll_recv(cx).map(|event| event.map(Ok::<_, Infallible>))))
     }
 }
 
-impl hyper::body::Body for Stream {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.0.poll_recv(cx).map(|event| event.map(|event| Ok(Frame::data(event))))
-    }
-}
-
-const ABOUT: &str =
-    "Watch keys with server-sent events: first their current values, then each change at any site.";
-
-pub(super) fn endpoints() -> [Endpoint; 1] {
-    [Endpoint::new(Method::GET, "/v1/events", ABOUT, begin)]
+pub(super) fn endpoint() -> Endpoint {
+    let about =
+        "Watch keys with server-sent events: first their current values, then each change at any site.";
+    Endpoint::new(Method::GET, "/v1/events", about, begin)
 }
 
 async fn begin(call: Call, Keys { key, prefix }: Keys) -> Result<Stream, Problem> {
     if key.is_empty() && prefix.is_empty() {
-        let (detail, cure) = ("no keys are named", "add `?key=KEY` or `?prefix=PREFIX`");
-        return Err(Problem::new(StatusCode::BAD_REQUEST, detail, cure));
+        let cure = "add `?key=KEY` or `?prefix=PREFIX`";
+        return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));
     }
     // A user may lack the permission.
     for key in &key {
@@ -130,92 +109,91 @@ async fn begin(call: Call, Keys { key, prefix }: Keys) -> Result<Stream, Problem
     }
     let bytes = |texts: Vec<Text>| ordered::collect(texts.into_iter().map(|text| text.0));
     let (events, stream) = mpsc::channel(1);
-    let _ = call.caller.0.send(Job::Watch(Watch { keys: bytes(key), prefixes: bytes(prefix), events })).await;
+    let watch = Watch { keys: bytes(key), prefixes: bytes(prefix), events };
+    drop(call.caller.submit(async |caller| watch.follow(caller).await).await);
     Ok(Stream(stream))
 }
 
-/// The keys that a reader follows, and the way to it.
-pub(super) struct Watch {
+/// The keys that a reader follows, and the channel to it.
+struct Watch {
     keys: BTreeSet<Vec<u8>>,
     prefixes: BTreeSet<Vec<u8>>,
     events: Sender<Bytes>,
 }
 
 /// Work that waits for the reader.
-struct Waiting {
+struct Backlog {
     keys: BTreeSet<Vec<u8>>,
     /// Bytes that the names of the keys take.
     size: usize,
-    /// The places at which the searches for present keys continue, each with its pattern.
-    searches: Vec<(Vec<u8>, Text)>,
+    /// The patterns and cursors of the scans for existing keys.
+    scans: Vec<(Vec<u8>, Text)>,
 }
 
-impl Waiting {
+impl Backlog {
     fn add(&mut self, key: Vec<u8>) {
-        let size = NAME + key.len();
+        let size = KEY_OVERHEAD + key.len();
         if self.keys.insert(key) {
             self.size += size;
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.keys.is_empty() && self.searches.is_empty()
+        self.keys.is_empty() && self.scans.is_empty()
     }
 
     /// Returns the next key, if one is known.
     async fn next(&mut self, caller: &mut Caller) -> Option<Vec<u8>> {
         if self.keys.is_empty()
-            && let Some((pattern, place)) = self.searches.pop()
+            && let Some((pattern, cursor)) = self.scans.pop()
         {
-            let found = call(caller, &[b"SCAN", &place.0, b"MATCH", &pattern, b"COUNT", SHOWN]).await;
-            if let [Reply::Text(place), keys] = &mut found.parts()[..] {
-                if place.0 != b"0" {
-                    self.searches.push((pattern, std::mem::take(place)));
+            let found = call(caller, &[b"SCAN", &cursor.0, b"MATCH", &pattern, b"COUNT", MAX_ENTRIES]).await;
+            if let [Reply::Text(cursor), keys] = &mut found.parts()[..] {
+                if cursor.0 != b"0" {
+                    self.scans.push((pattern, std::mem::take(cursor)));
                 }
                 let keys = std::mem::replace(keys, Reply::Null).parts();
                 keys.into_iter().filter_map(Reply::text).for_each(|key| self.add(key.0));
             }
         }
         let key = self.keys.pop_first()?;
-        self.size -= NAME + key.len();
+        self.size -= KEY_OVERHEAD + key.len();
         Some(key)
     }
 }
 
 impl Watch {
     /// Sends events until the reader has gone, or lags too much.
-    pub(super) async fn follow(self, caller: &mut Caller) {
+    async fn follow(self, caller: &mut Caller) {
         // The session would mix the messages into replies.
         let mut messages = std::mem::replace(&mut caller.session.messages, mpsc::unbounded_channel().1);
         // A reader sees what this site has, even if another one decides about the key.
         caller.session.reads_here = true;
 
         let scope = Scope::Prefixes(self.keys.union(&self.prefixes).cloned().collect());
-        caller
-            .server
-            .borrow_mut()
-            .set_tracking(&caller.session.client, Some(TrackingMode { scope, ..TrackingMode::default() }));
+        let mode = TrackingMode { scope, ..TrackingMode::default() };
+        caller.server.borrow_mut().set_tracking(&caller.session.client, Some(mode));
         self.send(caller, &mut messages).await;
         caller.server.borrow_mut().set_tracking(&caller.session.client, None);
         caller.session.messages = messages;
     }
 
     async fn send(&self, caller: &mut Caller, messages: &mut mpsc::UnboundedReceiver<Push>) {
-        let searches = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec())));
-        let mut waiting = Waiting { keys: BTreeSet::new(), size: 0, searches: searches.collect() };
-        self.keys.iter().for_each(|key| waiting.add(key.clone()));
-        while waiting.size <= WAITING {
+        let scans = self.prefixes.iter().map(|prefix| (pattern(prefix), Text(b"0".to_vec())));
+        let mut backlog = Backlog { keys: BTreeSet::new(), size: 0, scans: scans.collect() };
+        self.keys.iter().for_each(|key| backlog.add(key.clone()));
+        while backlog.size <= MAX_BACKLOG {
             tokio::select! {
                 biased;
                 Some(message) = messages.recv() => {
                     caller.session.client.buffers.remove_message(message.size());
-                    if !self.note(message, &mut waiting) {
+                    if !self.enqueue(message, &mut backlog) {
                         return;
                     }
                 }
-                room = self.events.reserve(), if !waiting.is_empty() => {
+                room = self.events.reserve(), if !backlog.is_empty() => {
                     let Ok(room) = room else { return };
-                    if let Some(key) = waiting.next(caller).await
+                    if let Some(key) = backlog.next(caller).await
                         && let Some(event) = event(caller, key).await
                     {
                         let buffers = &caller.session.client.buffers;
@@ -225,24 +203,24 @@ impl Watch {
                     }
                 }
                 () = self.events.closed() => return,
-                () = sleep(SILENCE) => {
+                () = sleep(KEEPALIVE_INTERVAL) => {
                     let _ = self.events.try_send(Bytes::from_static(b":\n\n"));
                 }
             }
         }
     }
 
-    /// Notes which keys have changed. Returns false if the reader must begin anew, because all keys may be gone.
-    fn note(&self, message: Push, waiting: &mut Waiting) -> bool {
+    /// Queues the keys that have changed. Returns false if the reader must begin anew, because all keys may be gone.
+    fn enqueue(&self, message: Push, backlog: &mut Backlog) -> bool {
         let Push::Stale { keys, .. } = message else { return true };
         let Some(keys) = keys else {
-            self.keys.iter().for_each(|key| waiting.add(key.clone()));
+            self.keys.iter().for_each(|key| backlog.add(key.clone()));
             return self.prefixes.is_empty();
         };
         let is_wanted = |key: &&Vec<u8>| {
             self.keys.contains(*key) || self.prefixes.iter().any(|prefix| key.starts_with(prefix))
         };
-        keys.iter().filter(is_wanted).for_each(|key| waiting.add(key.clone()));
+        keys.iter().filter(is_wanted).for_each(|key| backlog.add(key.clone()));
         true
     }
 }
@@ -254,8 +232,7 @@ fn pattern(prefix: &[u8]) -> Vec<u8> {
 }
 
 async fn call(caller: &mut Caller, args: &[&[u8]]) -> Reply {
-    let reply = caller.run(encode(args)).await;
-    reply::read(&reply).pop().unwrap_or(Reply::Null)
+    read_replies(&caller.run(encode(args)).await).pop().unwrap_or(Reply::Null)
 }
 
 /// Reads a key, and encodes its event. Returns `None` if the user may not read the key.
@@ -263,10 +240,10 @@ async fn event(caller: &mut Caller, key: Vec<u8>) -> Option<Bytes> {
     let r#type = call(caller, &[b"TYPE", &key]).await.text()?;
     let args: &[&[u8]] = match &r#type.0[..] {
         b"string" => &[b"GET", &key],
-        b"hash" => &[b"HSCAN", &key, b"0", b"COUNT", SHOWN],
-        b"set" => &[b"SSCAN", &key, b"0", b"COUNT", SHOWN],
-        b"zset" => &[b"ZREVRANGE", &key, b"0", LAST_SHOWN, b"WITHSCORES"],
-        b"list" => &[b"LRANGE", &key, b"0", LAST_SHOWN],
+        b"hash" => &[b"HSCAN", &key, b"0", b"COUNT", MAX_ENTRIES],
+        b"set" => &[b"SSCAN", &key, b"0", b"COUNT", MAX_ENTRIES],
+        b"zset" => &[b"ZREVRANGE", &key, b"0", LAST_ENTRY, b"WITHSCORES"],
+        b"list" => &[b"LRANGE", &key, b"0", LAST_ENTRY],
         _ => &[],
     };
     let value = match (&r#type.0[..], if args.is_empty() { Reply::Null } else { call(caller, args).await }) {

@@ -13,7 +13,7 @@ use axum::http::header::{
     CACHE_CONTROL, HOST, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
@@ -21,7 +21,7 @@ use super::caller::CallerHandle;
 use super::problem::Problem;
 use crate::net::resp::encode;
 
-/// The paths that everybody may use. They tell nothing about the content.
+/// The paths that everybody may use. They reveal nothing about the data.
 const OPEN: [&str; 3] = ["/health", "/openapi.json", "/ready"];
 
 /// The headers of every response.
@@ -41,7 +41,7 @@ const TO_PAGES: [(HeaderName, &str); 4] = [
 pub(super) struct Rules {
     /// The origins whose pages may use the server.
     pub(super) origins: Vec<String>,
-    /// True for the address that has only figures: nobody needs a password there.
+    /// True for the address that serves only metrics: nobody needs a password there.
     pub(super) is_for_metrics: bool,
     /// True if only programs on this machine can reach the address.
     pub(super) is_local: bool,
@@ -70,11 +70,8 @@ impl Rules {
             self.is_local
         } else {
             let command = headers.get(AUTHORIZATION).map(|header| login(header.as_bytes())).transpose()?;
-            let login = caller.begin(command).await?;
-            if !login.is_authorized {
-                return Err(Problem::no_password());
-            }
-            login.is_open
+            let login = caller.submit(async |caller| caller.log_in(command.unwrap_or_default()).await).await;
+            login.await.map_err(|_| Problem::no_password())??
         };
         let is_named = || self.origins.iter().any(|origin| origin.ends_with(&format!("://{host}")));
         if !needs_name || is_safe(host) || is_named() {
@@ -91,19 +88,13 @@ impl Rules {
         self.origins.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin))
     }
 
-    /// Answers the question of a browser whether a page may send a request. Returns `None` for any other request.
-    pub(super) fn preflight<B: Default>(request: &Request) -> Option<Response<B>> {
-        let is_question = request.method() == Method::OPTIONS
-            && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-        is_question.then(|| {
-            let mut response = Response::new(B::default());
-            *response.status_mut() = StatusCode::NO_CONTENT;
-            response
-        })
+    /// Returns true for a CORS preflight, with which a browser asks whether a page may send a request.
+    pub(super) fn is_preflight(request: &Request) -> bool {
+        request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
     }
 
     /// Adds the headers that all responses have.
-    pub(super) fn sign(&self, origin: Option<HeaderValue>, headers: &mut HeaderMap) {
+    pub(super) fn add_headers(&self, origin: Option<HeaderValue>, headers: &mut HeaderMap) {
         let mut add = |(name, value): &(HeaderName, &'static str)| {
             headers.insert(name, HeaderValue::from_static(value));
         };
@@ -135,7 +126,8 @@ fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
         Problem::new(StatusCode::UNAUTHORIZED, detail, "use `Authorization: Bearer PASSWORD`")
     };
     let space = header.iter().position(|byte| *byte == b' ').ok_or_else(invalid)?;
-    let (scheme, value) = (&header[..space], header[space..].trim_ascii());
+    let (scheme, value) = header.split_at(space);
+    let value = value.trim_ascii();
     if scheme.eq_ignore_ascii_case(b"bearer") {
         return Ok(encode(&[&b"AUTH"[..], b"default", value]));
     }

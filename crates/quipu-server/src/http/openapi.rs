@@ -1,18 +1,26 @@
 //! The OpenAPI description of all endpoints.
 
+use std::sync::LazyLock;
+
+use axum::http::Method;
 use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Call, Endpoint, Json, Nothing};
 use super::problem::Problem;
 
 const ABOUT: &str = "A durable, Redis-compatible store with active-active replication: every site (replica) accepts writes. \
 A path parameter can contain any bytes, percent-encoded: `/` is `%2F`. \
 Integers beyond 2^53 are strings, because JavaScript would round them.";
 
-/// Describes endpoints.
-pub(super) fn describe(endpoints: &[Endpoint]) -> Value {
+pub(super) fn endpoint() -> Endpoint {
+    static DESCRIPTION: LazyLock<Value> = LazyLock::new(|| describe(&super::endpoints()));
+    let read = async |_: Call, _: Nothing| Ok(Json(&*DESCRIPTION));
+    Endpoint::new(Method::GET, "/openapi.json", "Read this description.", read)
+}
+
+fn describe(endpoints: &[Endpoint]) -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();
     settings.meta_schema = None;
@@ -64,13 +72,12 @@ fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
     if !parameters.is_empty() {
         operation["parameters"] = parameters.into();
     }
-    let (status, success) = match (endpoint.output)(generator) {
-        Some(schema) => {
-            ("200", json!({ "description": "Done.", "content": { endpoint.media: { "schema": schema } } }))
-        }
-        None => ("204", json!({ "description": "Done." })),
-    };
-    operation["responses"][status] = success;
+    let status = if endpoint.media.is_empty() { "204" } else { "200" };
+    operation["responses"][status] = json!({ "description": "Done." });
+    if !endpoint.media.is_empty() {
+        let schema = (endpoint.output)(generator);
+        operation["responses"][status]["content"] = json!({ endpoint.media: { "schema": schema } });
+    }
     operation
 }
 

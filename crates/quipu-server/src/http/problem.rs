@@ -18,7 +18,7 @@ pub(super) struct Problem {
     detail: String,
     /// A way to solve the problem.
     cure: String,
-    /// The first argument of the server's error, such as `WRONGTYPE`.
+    /// The first word of the server's error, such as `WRONGTYPE`.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
 }
@@ -31,52 +31,40 @@ const PASSWORD: &str =
 const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds one; DELETE it to start over";
 const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
-/// The status and the cure for errors that begin with a text. The first that fits counts.
-const CURES: [(&str, StatusCode, &str); 28] = [
-    (
-        TOO_LARGE,
-        StatusCode::INSUFFICIENT_STORAGE,
-        "read less in one request, or raise client-output-buffer-limit",
-    ),
+/// The status and the cure for errors that begin with a text. The first match applies.
+const CURES: [(&str, u16, &str); 28] = [
+    (TOO_LARGE, 507, "read less in one request, or raise client-output-buffer-limit"),
     (
         "WRONGTYPE",
-        StatusCode::CONFLICT,
+        409,
         "use the path for the type of this key, or another key; `[\"TYPE\", KEY]` shows the type",
     ),
-    ("NOAUTH", StatusCode::UNAUTHORIZED, PASSWORD),
-    ("WRONGPASS", StatusCode::UNAUTHORIZED, PASSWORD),
-    ("ERR AUTH <password> called without", StatusCode::UNAUTHORIZED, "omit the password"),
-    ("NOPERM", StatusCode::FORBIDDEN, "log in as a user who may do this"),
-    ("OOM", StatusCode::INSUFFICIENT_STORAGE, "remove something, or raise --maxmemory"),
-    ("READONLY", StatusCode::FORBIDDEN, "write at a site that accepts writes"),
-    ("MISCONF", StatusCode::SERVICE_UNAVAILABLE, "free space on the server's disk"),
-    ("LOADING", StatusCode::SERVICE_UNAVAILABLE, "try again soon"),
-    ("BUSY ", StatusCode::SERVICE_UNAVAILABLE, "try again when the script has ended"),
-    ("UNBLOCKED", StatusCode::SERVICE_UNAVAILABLE, "try again"),
-    ("TIMEOUT", StatusCode::GATEWAY_TIMEOUT, "check whether the command ran, and retry if it did not"),
-    ("CROSSSLOT", StatusCode::CONFLICT, "use one command for the keys of each home"),
-    (
-        "MOVED",
-        StatusCode::MISDIRECTED_REQUEST,
-        "ask the server that the error names, at its address for HTTP",
-    ),
-    ("CLUSTERDOWN", StatusCode::SERVICE_UNAVAILABLE, "start a server that holds this range of keys"),
-    ("SOLDOUT", StatusCode::CONFLICT, "take fewer; nothing was sold"),
-    ("UNREACHABLE", StatusCode::SERVICE_UNAVAILABLE, "try again when the sites are linked; nothing was sold"),
-    ("ERR this id was counted", StatusCode::UNPROCESSABLE_ENTITY, "use a new id for another event"),
-    ("ERR some sites", StatusCode::SERVICE_UNAVAILABLE, "install the newer Quipu at all sites"),
-    ("NOSCRIPT", StatusCode::NOT_FOUND, "send the script with EVAL"),
-    ("ERR value is not an integer", StatusCode::CONFLICT, NO_NUMBER),
-    ("ERR value is not a valid float", StatusCode::CONFLICT, NO_NUMBER),
-    ("ERR hash value is not", StatusCode::CONFLICT, NO_NUMBER),
-    ("ERR increment", StatusCode::CONFLICT, "the result would be too large: add less"),
-    (
-        "ERR this command has no reply",
-        StatusCode::BAD_REQUEST,
-        "follow keys with GET /v1/events, or use a Redis client",
-    ),
-    ("ERR unknown command", StatusCode::BAD_REQUEST, "see the table of commands in the manual"),
-    ("", StatusCode::BAD_REQUEST, OF_REDIS),
+    ("NOAUTH", 401, PASSWORD),
+    ("WRONGPASS", 401, PASSWORD),
+    ("ERR AUTH <password> called without", 401, "omit the password"),
+    ("NOPERM", 403, "log in as a user who may do this"),
+    ("OOM", 507, "remove something, or raise --maxmemory"),
+    ("READONLY", 403, "write at a site that accepts writes"),
+    ("MISCONF", 503, "free space on the server's disk"),
+    ("LOADING", 503, "try again soon"),
+    ("BUSY ", 503, "try again when the script has ended"),
+    ("UNBLOCKED", 503, "try again"),
+    ("TIMEOUT", 504, "check whether the command ran, and retry if it did not"),
+    ("CROSSSLOT", 409, "use one command for the keys of each home"),
+    ("MOVED", 421, "ask the server that the error names, at its address for HTTP"),
+    ("CLUSTERDOWN", 503, "start a server that holds this range of keys"),
+    ("SOLDOUT", 409, "take fewer; nothing was sold"),
+    ("UNREACHABLE", 503, "try again when the sites are linked; nothing was sold"),
+    ("ERR this id was counted", 422, "use a new id for another event"),
+    ("ERR some sites", 503, "install the newer Quipu at all sites"),
+    ("NOSCRIPT", 404, "send the script with EVAL"),
+    ("ERR value is not an integer", 409, NO_NUMBER),
+    ("ERR value is not a valid float", 409, NO_NUMBER),
+    ("ERR hash value is not", 409, NO_NUMBER),
+    ("ERR increment", 409, "the result would be too large: add less"),
+    ("ERR this command has no reply", 400, "follow keys with GET /v1/events, or use a Redis client"),
+    ("ERR unknown command", 400, "see the table of commands in the manual"),
+    ("", 400, OF_REDIS),
 ];
 
 impl Problem {
@@ -90,7 +78,10 @@ impl Problem {
         let (_, status, cure) =
             CURES.iter().find(|(begin, ..)| error.starts_with(begin)).unwrap_or(&CURES[CURES.len() - 1]);
         let code = error.split(' ').next().map(str::to_owned);
-        Self { code, ..Self::new(*status, error, *cure) }
+        Self {
+            code,
+            ..Self::new(StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_REQUEST), error, *cure)
+        }
     }
 
     /// Describes the error reply to a command.

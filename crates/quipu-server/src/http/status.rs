@@ -1,16 +1,11 @@
-//! `/health`, `/ready`, `/metrics` and `/openapi.json`: for operators and tools.
-
-use std::sync::OnceLock;
+//! `/health`, `/ready` and `/metrics`: for operators and their tools.
 
 use axum::body::Body;
 use axum::http::Method;
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 
-use super::call::Call;
-use super::endpoint::{Answer, Endpoint, Json, Nothing};
-use super::openapi::describe;
+use super::endpoint::{Answer, Call, Endpoint, Json, Nothing};
 use super::problem::Problem;
 use crate::status::{home_problems, prometheus, shared_log_problem, unreadiness};
 
@@ -28,10 +23,7 @@ pub(super) struct Metrics(String);
 
 impl Answer for Metrics {
     const MEDIA: &'static str = "text/plain; version=0.0.4";
-
-    fn schema(generator: &mut SchemaGenerator) -> Option<Schema> {
-        Some(generator.subschema_for::<String>())
-    }
+    type Content = String;
 
     fn body(self) -> Body {
         self.0.into()
@@ -54,32 +46,15 @@ async fn health(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
 }
 
 async fn ready(call: Call, _: Nothing) -> Result<Json<State>, Problem> {
-    let refusal = call.caller.ask(|server| unreadiness(server));
-    match refusal.await {
-        Some(error) => Err(Problem::of_reply(&error)),
-        None => Ok(Json(State {
-            status: "ready",
-            warnings: call
-                .caller
-                .ask(|server| {
-                    home_problems(&server.shards).into_iter().chain(shared_log_problem(server)).collect()
-                })
-                .await,
-        })),
+    if let Some(error) = call.caller.ask(|server| unreadiness(server)).await {
+        return Err(Problem::of_reply(&error));
     }
+    let warnings = call
+        .caller
+        .ask(|server| home_problems(&server.shards).into_iter().chain(shared_log_problem(server)).collect());
+    Ok(Json(State { status: "ready", warnings: warnings.await }))
 }
 
 async fn read_metrics(call: Call, _: Nothing) -> Result<Metrics, Problem> {
     Ok(Metrics(call.caller.ask(prometheus::text).await))
-}
-
-/// The endpoint that describes all others.
-pub(super) fn description() -> Endpoint {
-    const ABOUT: &str = "Read this description.";
-    Endpoint::new(Method::GET, "/openapi.json", ABOUT, read_description)
-}
-
-async fn read_description(_: Call, _: Nothing) -> Result<Json<&'static Value>, Problem> {
-    static DESCRIPTION: OnceLock<Value> = OnceLock::new();
-    Ok(Json(DESCRIPTION.get_or_init(|| describe(&super::endpoints()))))
 }

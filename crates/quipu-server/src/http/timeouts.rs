@@ -34,7 +34,8 @@ pub(super) async fn read_body(
     timeout: Duration,
     buffers: &Buffers,
 ) -> Result<Bytes, Problem> {
-    let (begin, mut bytes) = (Instant::now(), Vec::new());
+    let begin = Instant::now();
+    let mut bytes = Vec::new();
     loop {
         let earned = Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
         let deadline = (begin + earned).min(Instant::now()) + timeout;
@@ -66,7 +67,9 @@ fn too_large(detail: String) -> Problem {
 
 /// Counts the values of a JSON text without parsing it.
 fn count_values(json: &[u8]) -> usize {
-    let (mut count, mut is_in_string, mut bytes) = (0, false, json.iter());
+    let mut count = 0;
+    let mut is_in_string = false;
+    let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
