@@ -117,8 +117,7 @@ pub use quipu_site::data_dir::{Lost, Repaired};
 pub use quipu_store::{FORMAT, Policy};
 use server::Server;
 pub use slots::{Range, numbers, slot};
-pub use storage::backup::backup;
-pub use storage::recovery::repair;
+pub use storage::recovery::{backup, repair};
 use tasks::{essential, spawn};
 
 /// Information about a server that has begun to listen.

@@ -33,13 +33,10 @@ impl Files for Directory {
     }
 
     fn create(&self, name: &str) -> io::Result<Open> {
-        let path = self.0.join(name);
         // A new file has no errors from the past.
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        Ok(Open(Arc::new(OpenOptions::new().read(true).append(true).create_new(true).open(path)?)))
+        self.remove(name)?;
+        let file = OpenOptions::new().read(true).append(true).create_new(true).open(self.0.join(name))?;
+        Ok(Open(Arc::new(file)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

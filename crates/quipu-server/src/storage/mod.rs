@@ -2,11 +2,10 @@
 //!
 //! - `wal.rs`: the main thread's side of the WAL.
 //! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread that writes snapshots and deletes old segments.
-//! - `recovery.rs`, `backup.rs`: opening, repairing and copying a directory. `files.rs`: the real file system.
+//! - `recovery.rs`: opening, repairing and copying a directory. `files.rs`: the real file system.
 //!
 //! Imports: `clock`, `config`, `error`, `tasks`.
 
-pub(crate) mod backup;
 pub(crate) mod disk;
 pub(crate) mod files;
 pub(crate) mod recovery;

@@ -1,28 +1,29 @@
-//! The start from the data directory.
+//! Opening a data directory, and copying one by a repair or a backup.
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::Opened;
 use quipu_site::data_dir::{
-    self, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
+    self, Files, Found, Keeper, OpenError, Repaired, WalWriter, open, read_name, write_name,
 };
 use rustix::fs::{FlockOperation, flock};
 
-use crate::StartError;
 use crate::config::{Config, PreviousSite};
+use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 
 /// The file that marks a directory which the release with format 4 has begun. The port of its server answers scrapers on other
-/// machines, so that an upgrade cuts none off.
+/// machines, so that an upgrade locks none out.
 const OPEN_METRICS: &str = "open-metrics";
 
 /// The warning of a server that shows its metrics to other machines, as the first release did.
-const WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
+const OPEN_METRICS_WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
     a separate address";
 
 /// The recovered state.
@@ -44,18 +45,14 @@ pub(crate) struct Recovered {
 
 /// Reads the data directory, or creates it.
 pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
-    let failed = |path: &Path| {
-        let path = path.to_path_buf();
-        move |error: io::Error| StartError::Data { path, error }
-    };
-    fs::create_dir_all(dir).map_err(failed(dir))?;
+    fs::create_dir_all(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
     let files = Directory(dir.to_path_buf());
     let (site, previous_name) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
     let unreadable = |error| StartError::Directory { path: dir.to_path_buf(), error };
-    if has_lost_manifest(&files).map_err(failed(dir))? {
+    if has_lost_manifest(&files).map_err(unusable(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
     let Found { mut content, tail, lacks_snapshot, is_torn, mut notes } =
@@ -64,7 +61,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
     if has_open_metrics && !config.is_local() {
-        notes.push(WARNING.to_owned());
+        notes.push(OPEN_METRICS_WARNING.to_owned());
     }
     if me.node.as_str() != site {
         notes.push(format!("{site} is a long name: lists of sites show it as {}", me.node));
@@ -72,38 +69,38 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     if is_torn {
         // The writer removes the evidence.
         let marked = data_dir::mark_behind(&files, true);
-        marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(failed(dir))?;
+        marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(unusable(dir))?;
     }
     let snapshot = tail.snapshot;
     let mut writer = WalWriter::new(files.clone(), tail);
     // New frames may only follow what is certainly on disk. While the disk is full, the site can be read: the disk's thread
     // tries this again, and until then writes are refused.
     let problem = match writer.write() {
-        Err(error) if !is_full(&error) => return Err(failed(dir)(error)),
+        Err(error) if !is_full(&error) => return Err(unusable(dir)(error)),
         written => written.err(),
     };
     match identify(&writer, snapshot, content.store.directories.own(), config) {
         Ok(numbers) => content.store.directories.set_own(numbers),
         // Without a number the site adds to no stock.
         Err(error) if is_full(&error) => content.store.directories.set_own(Vec::new()),
-        Err(error) => return Err(failed(dir)(error)),
+        Err(error) => return Err(unusable(dir)(error)),
     }
     let is_behind = is_torn
         || content.store.directories.own() == 0
-        || data_dir::is_behind(&files).map_err(failed(dir))?;
+        || data_dir::is_behind(&files).map_err(unusable(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
     let wal = FileWal::new(files, end, disk);
     Ok(Recovered { content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes })
 }
 
-/// Returns true if the list of files was deleted. Without it, a lost end of the WAL would not be noticed. A directory gets its number after
-/// the list.
+/// Returns true if the manifest was deleted. Without it, a lost end of the WAL would not be noticed. A directory gets its number after
+/// the manifest.
 fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
     Ok(directory.0.join("identity").exists() && !data_dir::has_manifest(directory)?)
 }
 
-/// Returns the numbers of a directory that was just opened. Before that, writes its first list of files.
+/// Returns the numbers of a directory that was just opened. Before that, writes its first manifest.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
@@ -117,31 +114,39 @@ fn identify(
     data_dir::identify(files, new, config.has_moved)
 }
 
-/// Returns true if the release with format 4 has begun the directory. It writes a name, and no list of files.
+/// Returns true if the release with format 4 has begun the directory. It writes a name, and no manifest.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
-    let is_earlier = has("site") && !has("folder") && !has("identity");
-    if is_earlier {
+    let is_format_4 = has("site") && !has("folder") && !has("identity");
+    if is_format_4 {
         // If the disk is full, the next start may not know it. The site can be read meanwhile.
         let _ = File::create(dir.join(OPEN_METRICS));
     }
-    is_earlier || has(OPEN_METRICS)
+    is_format_4 || has(OPEN_METRICS)
 }
 
-/// True if an error can end when space is freed.
+/// Returns true if an error can end when space is freed.
 fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
 }
 
+/// Returns the conversion of an error that concerns a file or directory.
+fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
+    |error| StartError::Data { path: path.to_path_buf(), error }
+}
+
+fn check_empty(dir: &Path) -> io::Result<()> {
+    fs::read_dir(dir)?.next().map_or(Ok(()), |_| Err(io::Error::other("the directory is not empty")))
+}
+
 /// Locks a directory, so that no other program uses it.
-pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
+fn lock(dir: &Path) -> Result<File, StartError> {
     let path = dir.join("lock");
-    let lock = File::create(&path).map_err(|error| StartError::Data { path, error })?;
-    match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(lock),
-        Err(_) => Err(StartError::InUse(dir.to_path_buf())),
-    }
+    let lock = File::create(&path).map_err(unusable(&path))?;
+    flock(&lock, FlockOperation::NonBlockingLockExclusive)
+        .map_err(|_| StartError::InUse(dir.to_path_buf()))?;
+    Ok(lock)
 }
 
 /// Writes what is valid in a damaged data directory into a new one, and calls `progress` with the name of each file. With
@@ -156,27 +161,53 @@ pub fn repair(
     alone: bool,
     progress: impl FnMut(&str),
 ) -> Result<Repaired, StartError> {
-    let failed = |path: &Path| {
-        let path = path.to_path_buf();
-        move |error: io::Error| StartError::Data { path, error }
-    };
-    fs::metadata(damaged.join("lock")).map_err(failed(damaged))?;
+    fs::metadata(damaged.join("lock")).map_err(unusable(damaged))?;
     let _lock = lock(damaged)?;
-    fs::create_dir_all(new).map_err(failed(new))?;
-    if fs::read_dir(new).map_err(failed(new))?.next().is_some() {
-        return Err(failed(new)(io::Error::other("the directory is not empty")));
-    }
-    let (from, to) = (Directory(damaged.to_path_buf()), Directory(new.to_path_buf()));
+    fs::create_dir_all(new).and_then(|()| check_empty(new)).map_err(unusable(new))?;
+    let from = Directory(damaged.to_path_buf());
     let name = site.map(str::to_owned).or_else(|| read_name(&from).ok().flatten()).unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
     let unreadable = |error| StartError::Directory { path: damaged.to_path_buf(), error };
-    data_dir::repair(&from, &to, site, me, progress).map_err(unreadable)
+    data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
+}
+
+/// Copies the data directory of a site, which may be running, into a new one. `progress` gets the number of bytes so far. Returns the size
+/// in bytes.
+///
+/// # Errors
+/// [`StartError`] if a directory cannot be used.
+pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u64, StartError> {
+    let names = Directory(data.to_path_buf()).list().map_err(unusable(data))?;
+    let files = |begin| names.iter().filter(move |name| name.starts_with(begin));
+    let is_sharded = files("range-").next().is_some();
+    if !is_sharded && !data.join("site").exists() {
+        return Err(unusable(data)(io::Error::other("this is not a data directory of `quipu serve`")));
+    }
+    let mut size = 0;
+    let mut copy = || {
+        // The directory has all data, and the users.
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(to)?;
+        check_empty(to)?;
+        if !is_sharded {
+            return data_dir::backup(&Directory(data.into()), &Directory(to.into()), &mut progress);
+        }
+        for range in files("range-") {
+            fs::create_dir(to.join(range))?;
+            let progress = |bytes| progress(size + bytes);
+            size += data_dir::backup(&Directory(data.join(range)), &Directory(to.join(range)), progress)?;
+        }
+        for held in files("held-") {
+            fs::copy(data.join(held), to.join(held))?;
+            File::open(to.join(held))?.sync_all()?;
+        }
+        Directory(to.into()).sync().map(|()| size)
+    };
+    copy().map_err(unusable(to))
 }
 
 /// Saves the site's name in its directory.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
-    let directory = Directory(dir.to_path_buf());
-    write_name(&directory, name).map_err(|error| StartError::Data { path: dir.join("site"), error })
+    write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
 }
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns the
