@@ -365,7 +365,8 @@ impl Worker {
                 Err(RecvTimeoutError::Disconnected) => break,
             };
             // All waiting records are written with one write and one sync.
-            let (mut waiting, mut jobs) = (Vec::new(), 0);
+            let mut waiting = Vec::new();
+            let mut jobs = 0;
             for job in first.into_iter().chain(inbox.try_iter()) {
                 jobs += 1;
                 match job {
@@ -425,21 +426,18 @@ impl Worker {
 
     /// Returns the number of bytes that were written and not synced.
     fn unsynced(&self) -> u64 {
-        self.end() - self.state.synced.load(Ordering::Relaxed)
+        self.written() - self.state.synced.load(Ordering::Relaxed)
     }
 
-    fn end(&self) -> u64 {
+    fn written(&self) -> u64 {
         self.state.written.load(Ordering::Relaxed)
     }
 
     /// Notifies waiting clients of how much is as durable as configured.
     fn confirm(&mut self) {
         self.is_urgent = false;
-        let new = DiskProgress {
-            done: self.end(),
-            synced: self.state.synced.load(Ordering::Relaxed),
-            is_stuck: false,
-        };
+        let synced = self.state.synced.load(Ordering::Relaxed);
+        let new = DiskProgress { done: self.written(), synced, is_stuck: false };
         self.state.progress.send_if_modified(|progress| std::mem::replace(progress, new) != new);
     }
 

@@ -15,28 +15,28 @@ pub(crate) struct Directory(pub(crate) PathBuf);
 
 /// An open file. Clones share the errors of its syncs.
 #[derive(Clone, Debug)]
-pub(crate) struct Open(Arc<fs::File>);
+pub(crate) struct OpenFile(Arc<fs::File>);
 
 impl Files for Directory {
-    type File = Open;
+    type File = OpenFile;
 
     fn list(&self) -> io::Result<Vec<String>> {
         let names = fs::read_dir(&self.0)?.map(|entry| Ok(entry?.file_name().into_string().ok()));
         names.filter_map(Result::transpose).collect()
     }
 
-    fn open(&self, name: &str) -> io::Result<Open> {
+    fn open(&self, name: &str) -> io::Result<OpenFile> {
         let path = self.0.join(name);
         // A backup can be read-only.
         let file = OpenOptions::new().read(true).append(true).open(&path).or_else(|_| fs::File::open(&path));
-        Ok(Open(Arc::new(file?)))
+        Ok(OpenFile(Arc::new(file?)))
     }
 
-    fn create(&self, name: &str) -> io::Result<Open> {
+    fn create(&self, name: &str) -> io::Result<OpenFile> {
         // A new file has no errors from the past.
         self.remove(name)?;
         let file = OpenOptions::new().read(true).append(true).create_new(true).open(self.0.join(name))?;
-        Ok(Open(Arc::new(file)))
+        Ok(OpenFile(Arc::new(file)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -55,7 +55,7 @@ impl Files for Directory {
     }
 }
 
-impl File for Open {
+impl File for OpenFile {
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
         self.0.read_at(into, at)
     }
