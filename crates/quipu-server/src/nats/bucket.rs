@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_nats::jetstream::Context;
 use async_nats::jetstream::message::PublishMessage;
 use async_nats::jetstream::object_store::{self, Object, ObjectStore};
-use async_nats::jetstream::stream::{LastRawMessageErrorKind, Stream};
+use async_nats::jetstream::stream::Stream;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use futures_util::StreamExt;
@@ -20,21 +20,21 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
+use super::engine::check_retention;
 use super::error::{FailureKind, NatsError, failed};
-use super::retention;
 use super::traffic::Traffic;
 use crate::clock::instant;
 use crate::net::framing::{frame, receive_bytes};
 use crate::net::resp::hex;
 
 /// The name of the object.
-const COPY: &str = "0";
+const OBJECT: &str = "0";
 
 /// The size of a chunk, in bytes.
 const CHUNK: usize = 128 << 10;
 
-/// Longest part of a snapshot, in bytes.
-const LONGEST: usize = 1 << 30;
+/// Maximum size of a part of a snapshot, in bytes.
+const MAX_PART: usize = 1 << 30;
 
 /// Time without a new chunk after which unfinished snapshots are removed.
 const ABANDONED: Duration = Duration::from_mins(1);
@@ -85,7 +85,8 @@ struct Content {
 impl Bucket {
     /// Opens the bucket, and creates it if necessary.
     pub(crate) async fn open(
-        (context, traffic): (&Context, &Rc<Traffic>),
+        context: &Context,
+        traffic: &Rc<Traffic>,
         name: &str,
         replicas: usize,
         site: Option<&str>,
@@ -93,11 +94,8 @@ impl Bucket {
         let objects = if let Ok(objects) = context.get_object_store(name).await {
             objects
         } else {
-            let config = object_store::Config {
-                bucket: name.to_owned(),
-                num_replicas: replicas,
-                ..Default::default()
-            };
+            let bucket = name.to_owned();
+            let config = object_store::Config { bucket, num_replicas: replicas, ..Default::default() };
             context.create_object_store(config).await.map_err(failed(NO_BUCKET))?
         };
         Ok(Self {
@@ -141,15 +139,14 @@ impl Bucket {
         if !self.content().await?.is_complete {
             return Ok(None);
         }
-        let object = async { self.objects.get(COPY).await.map_err(failed(CANNOT_READ)) };
-        *self.loading.lock().await = Some(self.traffic.wait(object).await?);
+        *self.loading.lock().await = Some(self.traffic.request(self.objects.get(OBJECT), CANNOT_READ).await?);
         self.load_more().await
     }
 
     pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
         let Some(object) = &mut *loading else { return Ok(None) };
-        receive_bytes(object, LONGEST).await.map(Some).map_err(failed(CANNOT_READ))
+        receive_bytes(object, MAX_PART).await.map(Some).map_err(failed(CANNOT_READ))
     }
 
     /// Frees the chunks that were read ahead.
@@ -163,13 +160,13 @@ impl Bucket {
             (SnapshotStep::Begin, _) => *saving = Some(self.begin().await?),
             (SnapshotStep::Part(part), Some(saving)) => {
                 let part = frame(Vec::new(), &part).map_err(failed(CANNOT_WRITE))?;
+                let subject = self.subject(&saving.id);
                 for chunk in part.chunks(CHUNK) {
                     saving.digest.update(chunk);
-                    (saving.size, saving.chunks) = (saving.size + chunk.len(), saving.chunks + 1);
-                    let message = (PublishMessage::build().payload(chunk.to_vec().into()), chunk.len());
-                    self.traffic
-                        .store(&self.context, &self.subject(&saving.id), message, CANNOT_WRITE)
-                        .await?;
+                    saving.size += chunk.len();
+                    saving.chunks += 1;
+                    let message = PublishMessage::build().payload(chunk.to_vec().into());
+                    self.traffic.store(&self.context, &subject, message, chunk.len(), CANNOT_WRITE).await?;
                 }
             }
             (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
@@ -179,7 +176,8 @@ impl Bucket {
     }
 
     async fn begin(&self) -> Result<Saving, NatsError> {
-        let (content, author) = (self.content().await?, self.author.as_deref().unwrap_or_default());
+        let content = self.content().await?;
+        let author = self.author.as_deref().unwrap_or_default();
         // Otherwise a site that is interrupted again and again would fill the bucket.
         let has_own = content.unfinished.iter().any(|(id, _)| id.starts_with(author));
         let replaces =
@@ -190,7 +188,7 @@ impl Bucket {
 
     async fn end(&self, saving: &Saving) -> Result<(), NatsError> {
         let meta = json!({
-            "name": COPY,
+            "name": OBJECT,
             "bucket": self.name,
             "nuid": saving.id,
             "size": saving.size,
@@ -208,7 +206,7 @@ impl Bucket {
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
     async fn clean(&self, content: Content) -> Result<Option<u64>, NatsError> {
-        let none = || json!({ "name": COPY, "bucket": self.name, "nuid": "none", "deleted": true });
+        let none = || json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true });
         self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
     }
 
@@ -220,7 +218,7 @@ impl Bucket {
             .header("Nats-Rollup", "sub")
             .expected_last_subject_sequence(replaces);
         let sequence =
-            self.traffic.store(&self.context, &self.meta_subject(), (message, 0), CANNOT_WRITE).await?;
+            self.traffic.store(&self.context, &self.meta_subject(), message, 0, CANNOT_WRITE).await?;
         if sequence.is_some() {
             for (id, _) in self.chunks().await?.iter().filter(|(id, _)| meta["nuid"] != **id) {
                 self.purge(id, sequence).await?;
@@ -232,41 +230,33 @@ impl Bucket {
     /// Removes the chunks of an object, or those before a sequence number.
     async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), NatsError> {
         let purge = self.stream.purge().filter(self.subject(id)).sequence(before.unwrap_or(0));
-        let purge = async { purge.await.map(drop).map_err(failed("cannot remove an old snapshot")) };
-        self.traffic.wait(purge).await
+        self.traffic.request(purge, "cannot remove an old snapshot").await.map(drop)
     }
 
     async fn content(&self) -> Result<Content, NatsError> {
-        let mut before = self.meta().await?;
+        let (mut sequence, mut meta) = self.meta().await?;
         loop {
             let mut chunks = self.chunks().await?;
-            let (sequence, meta) = &before;
             let is_complete =
                 chunks.iter().any(|(id, count)| meta["nuid"] == **id && meta["chunks"] == *count);
-            if !is_complete && *sequence != 0 {
+            if !is_complete && sequence != 0 {
                 // Another snapshot may have replaced this one meanwhile.
                 let after = self.meta().await?;
-                if after.0 != *sequence {
-                    before = after;
+                if after.0 != sequence {
+                    (sequence, meta) = after;
                     continue;
                 }
             }
-            let (sequence, meta) = before;
             chunks.retain(|(id, _)| meta["nuid"] != **id);
             return Ok(Content { meta, sequence, is_complete, unfinished: chunks });
         }
     }
 
     async fn meta(&self) -> Result<(u64, Value), NatsError> {
-        let meta = async {
-            match self.stream.get_last_raw_message_by_subject(&self.meta_subject()).await {
-                // A meta message that cannot be read names no snapshot.
-                Ok(meta) => Ok((meta.sequence, serde_json::from_slice(&meta.payload).unwrap_or_default())),
-                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok((0, Value::Null)),
-                Err(error) => Err(failed(CANNOT_READ)(error)),
-            }
-        };
-        self.traffic.wait(meta).await
+        let message = self.traffic.last_message(&self.stream, &self.meta_subject(), CANNOT_READ).await?;
+        // A meta message that cannot be read names no snapshot.
+        let parse = |payload: &[u8]| serde_json::from_slice(payload).unwrap_or_default();
+        Ok(message.map_or((0, Value::Null), |message| (message.sequence, parse(&message.payload))))
     }
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
@@ -274,10 +264,11 @@ impl Bucket {
         let list = async {
             let prefix = self.subject("");
             let subjects = self.stream.info_with_subjects(">").await.map_err(failed(NO_BUCKET))?;
-            retention::check(&subjects.info.config)?;
+            check_retention(&subjects.info.config)?;
             // Without a limit, the list would ask for a further page.
             let count = usize::try_from(subjects.info.state.subjects_count).unwrap_or(usize::MAX);
-            let (mut subjects, mut chunks) = (subjects.take(count), Vec::new());
+            let mut subjects = subjects.take(count);
+            let mut chunks = Vec::new();
             while let Some(subject) = subjects.next().await {
                 let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
                 chunks.extend(subject.strip_prefix(&prefix).map(|id| (id.to_owned(), count)));
@@ -293,7 +284,7 @@ impl Bucket {
     }
 
     fn meta_subject(&self) -> String {
-        format!("$O.{}.M.{}", self.name, URL_SAFE.encode(COPY))
+        format!("$O.{}.M.{}", self.name, URL_SAFE.encode(OBJECT))
     }
 }
 

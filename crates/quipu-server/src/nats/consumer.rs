@@ -12,7 +12,7 @@ use futures_util::{FutureExt, StreamExt};
 use quipu_crdt::NodeName;
 use quipu_site::StoredMessage;
 
-use super::engine::site_of;
+use super::engine::decode;
 use super::error::{FailureKind, NatsError, failed};
 use super::traffic::Traffic;
 
@@ -27,7 +27,11 @@ const MAX_BATCH: usize = 256;
 const EXPIRES: Duration = Duration::from_secs(20);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
+/// The descriptions of the status of a pull request that has reached a limit.
+const LIMIT_REACHED: [&str; 2] = ["Message Size Exceeds MaxBytes", "Batch Completed"];
+
 const CANNOT_READ: &str = "cannot read";
+const LOST: &str = "a delivery was lost";
 
 /// An ephemeral consumer with at most one pull request.
 pub(crate) struct Consumer {
@@ -38,7 +42,7 @@ pub(crate) struct Consumer {
     inbox: String,
     messages: Subscriber,
     /// The position of the last message.
-    pub(crate) position: u64,
+    position: u64,
     delivered: u64,
     /// The messages and bytes that the pull request can still bring.
     pending: (usize, usize),
@@ -65,33 +69,38 @@ impl Consumer {
         let consumer = stream.create_consumer(config).await.map_err(failed(CANNOT_READ))?;
         let info = consumer.cached_info();
         let subject = format!("$JS.API.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
-        let (client, context) = (context.client(), context.clone());
+        let context = context.clone();
+        let client = context.client();
         let inbox = client.new_inbox();
         let messages = client.subscribe(inbox.clone()).await.map_err(failed(CANNOT_READ))?;
         Ok(Self { client, context, subject, inbox, messages, position, delivered: 0, pending: (0, 0) })
     }
 
+    pub(crate) const fn position(&self) -> u64 {
+        self.position
+    }
+
     /// Waits for the next messages.
     pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, NatsError> {
-        let mut posted = Vec::new();
-        while posted.is_empty() {
+        let mut batch = Vec::new();
+        while batch.is_empty() {
             let mut next = traffic.wait(self.next()).await?;
             while let Some(message) = next {
-                posted.extend(self.take(message)?);
+                batch.extend(self.take(message)?);
                 // Messages that have arrived already are passed on together.
-                next = if posted.len() < MAX_BATCH {
-                    self.messages.next().now_or_never().flatten()
-                } else {
-                    None
-                };
+                if batch.len() >= MAX_BATCH {
+                    break;
+                }
+                next = self.messages.next().now_or_never().flatten();
             }
         }
-        Ok(posted)
+        Ok(batch)
     }
 
     async fn next(&mut self) -> Result<Option<Message>, NatsError> {
         if self.pending.0 == 0 || self.pending.1 == 0 {
-            let (expires, heartbeat) = (EXPIRES.as_nanos(), HEARTBEAT.as_nanos());
+            let expires = EXPIRES.as_nanos();
+            let heartbeat = HEARTBEAT.as_nanos();
             let request = format!(
                 r#"{{"batch":{MAX_MESSAGES},"max_bytes":{MAX_BYTES},"expires":{expires},"idle_heartbeat":{heartbeat}}}"#
             );
@@ -111,13 +120,9 @@ impl Consumer {
             StatusCode::IDLE_HEARTBEAT => {
                 let last = message.headers.as_ref().and_then(|headers| headers.get("Nats-Last-Consumer"));
                 let last = last.and_then(|last| last.as_str().parse().ok()).unwrap_or(self.delivered);
-                return if last == self.delivered {
-                    Ok(None)
-                } else {
-                    Err(interrupted("a delivery was lost"))
-                };
+                return if last == self.delivered { Ok(None) } else { Err(interrupted(LOST)) };
             }
-            status if status == StatusCode::TIMEOUT || ends_request(description) => {
+            status if status == StatusCode::TIMEOUT || LIMIT_REACHED.contains(&description) => {
                 self.pending = (0, 0);
                 return Ok(None);
             }
@@ -128,17 +133,12 @@ impl Consumer {
         let info = message.info().map_err(|error| NatsError::new(format!("{CANNOT_READ}: {error}")))?;
         self.delivered += 1;
         if info.consumer_sequence != self.delivered {
-            return Err(interrupted("a delivery was lost"));
+            return Err(interrupted(LOST));
         }
         self.position = info.stream_sequence;
-        let site = NodeName::new(&site_of(message.subject.rsplit('.').next().unwrap_or_default()));
+        let site = NodeName::new(&decode(message.subject.rsplit('.').next().unwrap_or_default()));
         Ok(Some(StoredMessage { position: self.position, site, message: message.payload.to_vec() }))
     }
-}
-
-/// Returns true for the status of a pull request that has reached a limit.
-fn ends_request(description: &str) -> bool {
-    matches!(description, "Message Size Exceeds MaxBytes" | "Batch Completed")
 }
 
 fn interrupted(reason: &str) -> NatsError {

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, Stream};
+use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RetentionPolicy, StorageType, Stream};
 use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
 use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
 use futures_util::StreamExt;
@@ -16,15 +16,14 @@ use tokio::sync::{Mutex, watch};
 use super::bucket::Bucket;
 use super::consumer::Consumer;
 use super::error::{FailureKind, NatsError, failed};
-use super::retention;
 use super::traffic::{MAX_WAIT, Traffic};
 use crate::config::network::SharedLog;
 use crate::slots::Range;
 
-/// The name of a shared log without one.
-const NAME: &str = "quipu";
+/// The name of the shared log if its address has none.
+const DEFAULT_NAME: &str = "quipu";
 
-/// Longest time that a request may take while a session begins.
+/// The timeout of requests while a session begins.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval of the pings that close the socket of a session which has ended with unsent bytes.
@@ -33,8 +32,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// Maximum number of messages that wait to be written to the socket. Their senders also limit the bytes.
 const MAX_UNSENT: usize = 256;
 
-/// Longest message with its headers, in bytes.
-pub(crate) const LONGEST_MESSAGE: usize = 800_000;
+/// Maximum size of a message with its headers, in bytes.
+const MAX_MESSAGE: usize = 800_000;
 
 /// The number of servers that keep a new shared log, if NATS has several.
 const REPLICAS: usize = 3;
@@ -45,13 +44,13 @@ const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add
 /// The error if another process has appended as this site.
 const TWIN: &str = "two sites have the same name: give each its own with --site";
 
-/// An answer, with its content.
+/// A reply of the engine that owns its content.
 pub(crate) enum NatsReply {
     Appended(u64),
     Read(Vec<StoredMessage>),
     Part(Option<Vec<u8>>),
     Saved,
-    /// The request needs no answer.
+    /// The request needs no reply.
     Trimmed,
 }
 
@@ -86,7 +85,7 @@ pub(crate) struct Engine {
 
 /// Returns the name of a shared log and the addresses of its servers.
 fn parts(address: &str) -> (String, Vec<String>) {
-    let mut name = NAME.to_owned();
+    let mut name = DEFAULT_NAME.to_owned();
     let servers = address.split(',').map(|server| {
         let (scheme, rest) = server.trim().split_once("://").unwrap_or(("nats", server.trim()));
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
@@ -104,8 +103,8 @@ pub(crate) fn token(site: &str) -> String {
     utf8_percent_encode(site, SPECIAL).to_string()
 }
 
-/// Returns the name of the site whose part of a subject this is.
-pub(crate) fn site_of(token: &str) -> String {
+/// Decodes a percent-encoded text, such as the [`token`] of a site.
+pub(super) fn decode(token: &str) -> String {
     percent_decode_str(token).decode_utf8_lossy().into_owned()
 }
 
@@ -125,20 +124,43 @@ fn check_replicas(version: &str, replicas: usize) -> Result<(), NatsError> {
     )))
 }
 
+/// Refuses a stream that can remove, change or reject messages by itself. A limit that only refuses new messages loses none.
+pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
+    let discards = config.discard == DiscardPolicy::Old;
+    let is_small =
+        usize::try_from(config.max_message_size).is_ok_and(|size| (1..MAX_MESSAGE).contains(&size));
+    let settings = [
+        (!config.max_age.is_zero(), "max_age"),
+        (config.max_messages > 0 && discards, "max_msgs with discard old"),
+        (config.max_bytes > 0 && discards, "max_bytes with discard old"),
+        (config.max_messages_per_subject > 0 && !config.discard_new_per_subject, "max_msgs_per_subject"),
+        (config.retention != RetentionPolicy::Limits, "a retention other than limits"),
+        (config.storage != StorageType::File, "memory storage"),
+        (is_small, "a max_msg_size below 1MB"),
+        (config.no_ack, "no_ack"),
+        (config.mirror.is_some() || config.sources.iter().flatten().next().is_some(), "a mirror or sources"),
+    ];
+    let found: Vec<&str> = settings.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
+    if found.is_empty() {
+        return Ok(());
+    }
+    let found = found.join(" and ");
+    let cure = "so NATS could lose changes: remove that setting";
+    Err(NatsError::new(format!("the stream {} has {found}, {cure}", config.name)))
+}
+
 /// Creates the stream of a shared log, unless it is there. Returns the number of its replicas.
 async fn create(context: &Context, name: &str, stream: &str, about: &ServerInfo) -> Result<usize, NatsError> {
-    let config = stream::Config {
+    let config = Config {
         name: stream.to_owned(),
         subjects: vec![format!("{name}.0.*")],
         max_message_size: -1,
         num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
-        ..stream::Config::default()
+        ..Config::default()
     };
-    let found = context
-        .get_or_create_stream(config)
-        .await
-        .map_err(failed("NATS has no stream for the shared log"))?;
-    retention::check(&found.cached_info().config)?;
+    let found = context.get_or_create_stream(config).await;
+    let found = found.map_err(failed("NATS has no stream for the shared log"))?;
+    check_retention(&found.cached_info().config)?;
     let replicas = found.cached_info().config.num_replicas;
     check_replicas(&about.version, replicas).map(|()| replicas)
 }
@@ -193,22 +215,18 @@ async fn open(
             std::future::ready(())
         });
     if let Some(path) = &settings.credentials {
-        let problem = format!("cannot use `{}`", path.display());
-        options = options
-            .credentials_file(path)
-            .await
-            .map_err(|error| NatsError::new(format!("{problem}: {error}")))?;
+        let unusable = |error| NatsError::new(format!("cannot use `{}`: {error}", path.display()));
+        options = options.credentials_file(path).await.map_err(unusable)?;
     }
     let servers: Vec<ServerAddr> =
         servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
     let login = servers.iter().find_map(|server| Some((server.username()?, server.password()?)));
     if let Some((user, password)) = login {
-        let plain = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        options = options.user_and_password(plain(user), plain(password));
+        options = options.user_and_password(decode(user), decode(password));
     }
     let client = options.connect(servers).await.map_err(failed("no connection to NATS"))?;
     let max = client.max_payload();
-    if max < LONGEST_MESSAGE {
+    if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(
             "NATS accepts only messages of {max} bytes: set max_payload to 1MB in its configuration"
         )));
@@ -233,14 +251,15 @@ impl Engine {
         let client = open(settings, &servers, site, sender).await?;
         let context =
             |timeout| ContextBuilder::new().timeout(timeout).ack_timeout(timeout).build(client.clone());
-        let (first, context) = (context(TIMEOUT), context(MAX_WAIT));
+        let setup = context(TIMEOUT);
+        let context = context(MAX_WAIT);
         let traffic = Rc::new(Traffic::new(client.statistics()));
         let stream = format!("{name}-0");
-        check_ranges(&first, &family, &stream, range).await?;
-        let replicas = create(&first, &name, &stream, &client.server_info()).await?;
+        check_ranges(&setup, &family, &stream, range).await?;
+        let replicas = create(&setup, &name, &stream, &client.server_info()).await?;
         let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
         let author = (!settings.only_reads).then_some(site.as_str());
-        let bucket = traffic.wait(Bucket::open((&context, &traffic), &name, replicas, author)).await?;
+        let bucket = traffic.wait(Bucket::open(&context, &traffic, &name, replicas, author)).await?;
         bucket.check().await?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
@@ -295,7 +314,7 @@ impl Engine {
         self.removed().await
     }
 
-    /// Does the same without the bucket.
+    /// Returns the highest position that the stream no longer has. Fails if the stream could lose messages.
     pub(crate) async fn removed(&self) -> Result<u64, NatsError> {
         let state = self.info(false).await?.state;
         let first = state.first_sequence.max(1);
@@ -307,23 +326,17 @@ impl Engine {
         Ok(self.deleted.get().1.max(first - 1))
     }
 
-    async fn info(&self, with_deleted: bool) -> Result<stream::Info, NatsError> {
+    async fn info(&self, with_deleted: bool) -> Result<Info, NatsError> {
         let info = self.stream.info_builder().with_deleted(with_deleted).fetch();
-        let info = self.traffic.wait(async { info.await.map_err(failed("NATS")) }).await?.info;
-        retention::check(&info.config)?;
+        let info = self.traffic.request(info, "NATS").await?.info;
+        check_retention(&info.config)?;
         check_replicas(&self.client.server_info().version, info.config.num_replicas).map(|()| info)
     }
 
     /// Returns the position of this site's last message, or 0.
     async fn own(&self) -> Result<u64, NatsError> {
-        let own = async {
-            match self.stream.get_last_raw_message_by_subject(&self.subject).await {
-                Ok(message) => Ok(message.sequence),
-                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(0),
-                Err(error) => Err(failed("NATS")(error)),
-            }
-        };
-        self.traffic.wait(own).await
+        let message = self.traffic.last_message(&self.stream, &self.subject, "NATS").await?;
+        Ok(message.map_or(0, |message| message.sequence))
     }
 
     pub(crate) async fn execute(&self, request: EngineRequest) -> Result<NatsReply, NatsError> {
@@ -337,10 +350,7 @@ impl Engine {
             EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsReply::Saved),
             EngineRequest::Trim(before) => {
                 let purge = self.stream.purge().sequence(before);
-                self.traffic
-                    .wait(async { purge.await.map_err(failed("cannot remove old messages")) })
-                    .await?;
-                Ok(NatsReply::Trimmed)
+                self.traffic.request(purge, "cannot remove old messages").await.map(|_| NatsReply::Trimmed)
             }
         }
     }
@@ -348,7 +358,7 @@ impl Engine {
     async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, NatsError> {
         let size = message.len();
         let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
-        match self.traffic.store(&self.context, &self.subject, (message, size), "cannot append").await? {
+        match self.traffic.store(&self.context, &self.subject, message, size, "cannot append").await? {
             Some(position) => Ok(position),
             None if self.own().await? != 0 => Err(NatsError::new(TWIN).of_kind(FailureKind::Twin)),
             // Usually another site has removed it, because a snapshot covers it.
@@ -359,7 +369,7 @@ impl Engine {
 
     async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
         let mut reading = self.reading.lock().await;
-        let consumer = if let Some(consumer) = reading.take().filter(|consumer| consumer.position == after) {
+        let consumer = if let Some(consumer) = reading.take().filter(|reader| reader.position() == after) {
             consumer
         } else {
             self.bucket.end_loading().await;
@@ -397,7 +407,29 @@ mod tests {
     fn every_name_of_a_site_is_one_part_of_a_subject() {
         for name in ["paris", "eu.west 1", "a*>%", "Zürich"] {
             assert!(!token(name).contains(['.', ' ', '*', '>']));
-            assert_eq!(site_of(&token(name)), name);
+            assert_eq!(decode(&token(name)), name);
+        }
+    }
+
+    #[test]
+    fn only_limits_that_refuse_new_messages_are_accepted() {
+        let old = || Config { max_bytes: -1, max_messages: -1, max_message_size: -1, ..Config::default() };
+        let new = || Config { discard: DiscardPolicy::New, ..old() };
+        for config in [old(), Config { max_bytes: 1 << 30, max_messages: 1000, ..new() }] {
+            assert!(check_retention(&config).is_ok());
+        }
+        for (config, setting) in [
+            (Config { max_age: Duration::from_mins(1), ..new() }, "max_age"),
+            (Config { max_messages: 1000, ..old() }, "max_msgs with"),
+            (Config { max_bytes: 1 << 30, ..old() }, "max_bytes"),
+            (Config { max_messages_per_subject: 1, ..new() }, "max_msgs_per_subject"),
+            (Config { retention: RetentionPolicy::Interest, ..old() }, "retention"),
+            (Config { retention: RetentionPolicy::WorkQueue, ..old() }, "retention"),
+            (Config { storage: StorageType::Memory, ..old() }, "memory"),
+            (Config { max_message_size: 1000, ..old() }, "max_msg_size"),
+            (Config { no_ack: true, ..old() }, "no_ack"),
+        ] {
+            assert!(check_retention(&config).unwrap_err().to_string().contains(setting), "{setting}");
         }
     }
 }

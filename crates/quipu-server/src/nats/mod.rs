@@ -1,15 +1,14 @@
 //! NATS JetStream as the engine of the shared log.
 //!
 //! - `engine.rs`: the connection and its requests. `consumer.rs` reads the shared log, and `bucket.rs` holds the snapshot.
-//! - `traffic.rs` notices a silent connection, and `retention.rs` a stream that could lose messages.
+//! - `traffic.rs` notices a silent connection, and `error.rs` has the errors that end a session.
 //!
 //! Imports: `clock`, `config`, `net`, `slots`, `tasks`.
 
-pub(crate) mod bucket;
-pub(crate) mod consumer;
+mod bucket;
+mod consumer;
 pub(crate) mod engine;
 pub(crate) mod error;
-pub(crate) mod retention;
 pub(crate) mod traffic;
 
 use std::cell::{Cell, RefCell};

@@ -1,6 +1,7 @@
-//! Timeouts that tell a silent connection from a slow one.
+//! Timeouts that distinguish a silent connection from a slow one.
 
 use std::cell::Cell;
+use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,14 +9,16 @@ use std::time::Duration;
 use async_nats::Statistics;
 use async_nats::jetstream::Context;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
-use async_nats::jetstream::message::PublishMessage;
+use async_nats::jetstream::message::{PublishMessage, StreamMessage};
+use async_nats::jetstream::stream::{LastRawMessageErrorKind, Stream};
+use futures_util::FutureExt;
 use tokio::time::sleep;
 
 use super::error::{FailureKind, NatsError, failed};
 use crate::net::framing::SILENCE;
 use crate::tasks::Boxed;
 
-/// The longest wait for a reply on a busy connection.
+/// The maximum wait for a reply on a busy connection.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// The bytes a second from which a connection counts as busy. Heartbeats alone stay below it.
@@ -50,17 +53,39 @@ impl Traffic {
         }
     }
 
+    /// Waits for the reply to a request of `async-nats`. `what` begins the text of its error.
+    pub(crate) async fn request<T, E: Error>(
+        &self,
+        request: impl IntoFuture<Output = Result<T, E>>,
+        what: &'static str,
+    ) -> Result<T, NatsError> {
+        self.wait(async { request.await.map_err(failed(what)) }).await
+    }
+
+    /// Returns the last message of a subject, if it has one.
+    pub(crate) async fn last_message(
+        &self,
+        stream: &Stream<()>,
+        subject: &str,
+        what: &'static str,
+    ) -> Result<Option<StreamMessage>, NatsError> {
+        match self.wait(stream.get_last_raw_message_by_subject(subject).map(Ok)).await? {
+            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(None),
+            result => result.map(Some).map_err(failed(what)),
+        }
+    }
+
     /// Stores a message in a stream. Returns its sequence number, or `None` if its condition does not hold.
     pub(crate) async fn store(
         &self,
         context: &Context,
         subject: &str,
-        (message, size): (PublishMessage, usize),
+        message: PublishMessage,
+        size: usize,
         what: &'static str,
     ) -> Result<Option<u64>, NatsError> {
-        let stored =
-            async { Ok(async { context.send_publish(subject.to_owned(), message).await?.await }.await) };
-        let stored: Result<_, PublishError> = self.wait(stored).await?;
+        let stored = async { context.send_publish(subject.to_owned(), message).await?.await };
+        let stored: Result<_, PublishError> = self.wait(stored.map(Ok)).await?;
         self.confirm(size);
         match stored {
             Ok(stored) => Ok(Some(stored.sequence)),
