@@ -1,15 +1,14 @@
 //! The files of Redis: RDB files, append-only files, and the directories in which Redis 7 keeps both.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use quipu_rdb::{Error, Input, Reader};
-use quipu_store::Reply;
 
-use super::batch::Batch;
-use super::import::{Import, ImportError};
+use super::import::{Batch, Import, ImportError};
 use super::summary::Summary;
 use crate::net::resp::{Request, parse};
 
@@ -17,7 +16,7 @@ use crate::net::resp::{Request, parse};
 type ReadProgress<'a> = &'a mut dyn FnMut(&Summary, u64) -> ControlFlow<()>;
 
 /// The result of a step. An error without a reason is an interruption.
-type ImportStep = Result<(), Option<ImportError>>;
+type ImportStep<T = ()> = Result<T, Option<ImportError>>;
 
 /// Imports files, and directories with their manifest. A file that has only commands continues the one before it.
 pub fn import_files(
@@ -70,9 +69,8 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     manifests.retain(|file| file.extension().is_some_and(|kind| kind == "manifest"));
     if manifests.len() > 1 {
         // Redis writes a manifest under this name first.
-        manifests.retain(|file| {
-            !file.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"temp-"))
-        });
+        let is_temporary = |name: &OsStr| name.as_encoded_bytes().starts_with(b"temp-");
+        manifests.retain(|file| !file.file_name().is_some_and(is_temporary));
     }
     let listed = match &manifests[..] {
         [manifest] => listed(&fs::read_to_string(manifest)?)?,
@@ -138,16 +136,8 @@ impl Dataset<'_, '_> {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());
         }
-        let import = &mut *self.import;
-        let has_keys = import.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
-        if has_keys && !import.replaces() {
-            return Err(Some(ImportError::NotEmpty(path.to_path_buf())));
-        }
-        let has_libraries = import.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
-        // These commands continue what the server has received before.
         let is_incremental = self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
-        import.keeps_databases = is_incremental && has_keys;
-        if !import.keeps_databases && (has_keys || has_libraries || import.is_sharded()) {
+        if self.import.needs_scratch(path, is_incremental)? {
             self.scratch = Some(Import::to_scratch());
         }
         Ok(self.target().begin_replay()?)
@@ -157,7 +147,7 @@ impl Dataset<'_, '_> {
         self.scratch.as_mut().unwrap_or(self.import)
     }
 
-    fn tell(&mut self, place: u64) -> ImportStep {
+    fn report_progress(&mut self, place: u64) -> ImportStep {
         let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
         if (self.progress)(summary, self.done + place).is_break() { Err(None) } else { Ok(()) }
     }
@@ -171,7 +161,7 @@ impl Dataset<'_, '_> {
         }
         let mut batch = Batch::default();
         self.target().select(0);
-        let is_cut = loop {
+        let is_truncated = loop {
             let command = match input.command() {
                 Ok(Some(command)) => command,
                 Ok(None) => break false,
@@ -183,9 +173,9 @@ impl Dataset<'_, '_> {
             if let Some(commands) = batch.add(command) {
                 self.target().run(&commands)?;
             }
-            self.tell(input.place())?;
+            self.report_progress(input.place())?;
         };
-        for (is_incomplete, what) in [(is_cut, "command"), (batch.is_open(), "transaction")] {
+        for (is_incomplete, what) in [(is_truncated, "command"), (batch.is_open(), "transaction")] {
             if is_incomplete && self.import.takes(b"") {
                 let reason = format!("the last {what} is incomplete, as after a crash");
                 self.import.leave_out(&reason, path.as_os_str().as_encoded_bytes());
@@ -196,11 +186,7 @@ impl Dataset<'_, '_> {
     }
 
     /// Imports an RDB file, and returns the input after it.
-    fn read_snapshot<R: Read>(
-        &mut self,
-        path: &Path,
-        input: Input<R>,
-    ) -> Result<Input<R>, Option<ImportError>> {
+    fn read_snapshot<R: Read>(&mut self, path: &Path, input: Input<R>) -> ImportStep<Input<R>> {
         let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
         let mut reader = Reader::new(input).map_err(failed)?;
         while let Some(item) = reader.next_item().map_err(failed)? {
@@ -208,20 +194,14 @@ impl Dataset<'_, '_> {
                 self.expect_commands(path)?;
             }
             self.target().add(item, reader.version())?;
-            self.tell(reader.place())?;
+            self.report_progress(reader.place())?;
         }
         Ok(reader.into_input())
     }
 
     /// Sends the content of the scratch store to the server.
-    fn send_result(&mut self, mut scratch: Import) -> ImportStep {
-        scratch.finish()?;
-        if self.import.takes(b"") {
-            let summary = std::mem::take(&mut scratch.summary);
-            self.import.summary.add(&Summary { keys: 0, libraries: 0, ..summary });
-        }
-        let Some(scratch) = scratch.into_scratch() else { return Ok(()) };
-        let file = scratch.into_file().map_err(ImportError::Server)?;
+    fn send_result(&mut self, scratch: Import) -> ImportStep {
+        let Some(file) = self.import.absorb(scratch)? else { return Ok(()) };
         self.read_snapshot(Path::new("the result of the commands"), Input::new(file)).map(drop)
     }
 }

@@ -13,8 +13,7 @@ use std::time::Duration;
 
 use quipu_rdb::{Error, Input, Reader};
 
-use super::batch::{Batch, is_named};
-use super::import::{Import, ImportError};
+use super::import::{Batch, Import, ImportError, is_named};
 use super::pipe::is_timeout;
 use super::progress::{FollowProgress, Stage, lock};
 use super::source::{Source, answer, connect, request};

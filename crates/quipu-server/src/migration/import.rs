@@ -1,16 +1,19 @@
-//! Sends what a file contains to a server.
+//! Sends the keys and commands of a Redis to a server, and counts what is left out or evicted.
+//!
+//! Another site's eviction arrives as a deletion. So deletions count as evictions, unless all other sites say that they do not evict.
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::io;
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::thread::park_timeout;
+use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
 use quipu_store::{CommandSpec, DATABASES, FIELD_TTLS, PRODUCER_IDS, Reply};
 
-use super::evictions::Evicted;
 use super::pipe::Pipe;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
@@ -21,10 +24,39 @@ use crate::slots::slot;
 const MAX_COMMANDS: usize = 5000;
 const MAX_BYTES: usize = 16 << 20;
 
+/// Maximum size of a transaction that is applied atomically, in bytes. A larger one is applied in parts.
+const MAX_TRANSACTION: usize = 64 << 20;
+
+/// Estimated memory of an argument apart from its bytes.
+const ARG_OVERHEAD: usize = 32;
+
 const REPLAY: &[u8] = b"QUIPU.REPLAY";
 
 /// Beginnings of errors after which nothing more can be imported.
 const FATAL: [&str; 7] = ["NOAUTH", "WRONGPASS", "LOADING", "MISCONF", "OOM", "NOPERM", "READONLY"];
+
+/// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
+const WAIT_TIMEOUT: &[u8] = b"10000";
+
+/// Time without a removed key after which other sites have made room, and the maximum number of such waits.
+const QUIET: Duration = Duration::from_millis(500);
+const MAX_WAITS: usize = 10;
+
+const EVICTED_HERE: &str = "the server has evicted keys, because its memory is full";
+const EVICTED_ELSEWHERE: &str = "another site has evicted or deleted keys";
+const UNSYNCED_SITES: &str = "sites that do not have all data yet, and may evict keys";
+
+/// Numbers of keys since the server's start.
+#[derive(Clone, Copy, Default)]
+struct Evicted {
+    here: u64,
+    elsewhere: u64,
+}
+
+/// Returns a number in the text of `INFO`, or 0 if the server's release lacks it.
+fn field(info: &str, name: &str) -> u64 {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok()).unwrap_or(0)
+}
 
 /// The reason for which an import has ended.
 #[derive(Debug)]
@@ -97,7 +129,7 @@ pub struct Import {
     /// True if keys that exist are replaced.
     replaces: bool,
     /// True if commands that remove or swap whole databases are left out.
-    pub(super) keeps_databases: bool,
+    keeps_databases: bool,
     /// The slots whose keys are imported, if the server has a part of a cluster's keys.
     slots: Option<Vec<RangeInclusive<u16>>>,
     /// The database that the connection has selected, and the one of the source's commands.
@@ -108,8 +140,8 @@ pub struct Import {
     /// True if the server has the first chunk of the current key.
     has_begun: bool,
     /// The numbers of keys that were evicted before.
-    pub(super) evicted: Evicted,
-    pub(super) summary: Summary,
+    evicted: Evicted,
+    summary: Summary,
 }
 
 impl Import {
@@ -149,9 +181,26 @@ impl Import {
         }
     }
 
-    /// Returns the store of an import that [`Import::to_scratch`] has begun.
-    pub(super) fn into_scratch(self) -> Option<Scratch> {
-        if let Receiver::Scratch(scratch) = self.receiver { Some(*scratch) } else { None }
+    /// Prepares for the commands of a file. Returns true if they must run in a scratch store, because they could change other keys.
+    /// `is_incremental` is true if they continue what the server has received before.
+    pub(super) fn needs_scratch(&mut self, path: &Path, is_incremental: bool) -> Result<bool, ImportError> {
+        let has_keys = self.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
+        if has_keys && !self.replaces {
+            return Err(ImportError::NotEmpty(path.to_path_buf()));
+        }
+        let has_libraries = self.ask(&[b"FUNCTION", b"LIST"])? != Reply::Array(Vec::new());
+        self.keeps_databases = is_incremental && has_keys;
+        Ok(!self.keeps_databases && (has_keys || has_libraries || self.slots.is_some()))
+    }
+
+    /// Ends an import that [`Import::to_scratch`] has begun, and adds its summary. Returns its keys as an RDB file.
+    pub(super) fn absorb(&mut self, mut other: Self) -> Result<Option<impl Read + use<>>, ImportError> {
+        other.finish()?;
+        if self.takes(b"") {
+            self.summary.add(&Summary { keys: 0, libraries: 0, ..other.summary });
+        }
+        let Receiver::Scratch(scratch) = other.receiver else { return Ok(None) };
+        Ok(Some(scratch.into_file()?))
     }
 
     /// Leaves out the keys of other slots, which belong to other servers.
@@ -162,14 +211,6 @@ impl Import {
     /// Returns true if the server has a key. One server has the empty key, and counts what concerns no key.
     pub(super) fn takes(&self, key: &[u8]) -> bool {
         self.slots.as_ref().is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
-    }
-
-    pub(super) const fn is_sharded(&self) -> bool {
-        self.slots.is_some()
-    }
-
-    pub(super) const fn replaces(&self) -> bool {
-        self.replaces
     }
 
     /// Returns the result so far. It lacks the commands that the server has not replied to yet.
@@ -184,13 +225,13 @@ impl Import {
     }
 
     /// Sends a command, and waits for its reply.
-    pub(super) fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
+    fn ask(&mut self, args: &[&[u8]]) -> Result<Reply, ImportError> {
         self.send(args, Pending::Query)?;
         self.finish()?;
         Ok(std::mem::replace(&mut self.latest, Reply::Null))
     }
 
-    /// Does the same for a command that replies with a text. Any other reply ends the import.
+    /// Sends a command, and waits for its bulk string. Any other reply ends the import.
     pub(super) fn text(&mut self, args: &[&[u8]]) -> Result<String, ImportError> {
         match self.ask(args)? {
             Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
@@ -201,7 +242,8 @@ impl Import {
 
     /// Lets the server hold all further TTLs until [`Import::end_replay`]. The source's commands begin in database 0.
     pub(super) fn begin_replay(&mut self) -> Result<(), ImportError> {
-        (self.is_replaying, self.database) = (true, 0);
+        self.is_replaying = true;
+        self.database = 0;
         self.send(&[REPLAY, b"BEGIN"], Pending::Required)?;
         self.finish()
     }
@@ -223,7 +265,47 @@ impl Import {
         if self.summary.libraries > 0 {
             self.send(&[b"FUNCTION", b"FLUSH"], Pending::Required)?;
         }
-        (self.summary, self.evicted) = (Summary::default(), self.evictions()?);
+        self.evicted = self.evictions()?;
+        self.summary = Summary::default();
+        Ok(())
+    }
+
+    fn evictions(&mut self) -> Result<Evicted, ImportError> {
+        let here = field(&self.text(&[b"INFO", b"stats"])?, "evicted_keys");
+        let elsewhere = field(&self.text(&[b"INFO", b"replication"])?, "evicting_peers_removed_keys");
+        Ok(Evicted { here, elsewhere })
+    }
+
+    /// Counts the keys that were evicted since the last call.
+    pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
+        let now = self.evictions()?;
+        let before = std::mem::replace(&mut self.evicted, now);
+        self.summary.leave_out(EVICTED_HERE, b"", now.here.saturating_sub(before.here));
+        self.summary.leave_out(EVICTED_ELSEWHERE, b"", now.elsewhere.saturating_sub(before.elsewhere));
+        Ok(())
+    }
+
+    /// Counts the keys that were evicted after the last write. If a linked site can evict, it first gets the data and the time to make room.
+    pub(super) fn count_last_evicted(&mut self) -> Result<(), ImportError> {
+        let info = self.text(&[b"INFO", b"replication"])?;
+        if field(&info, "evicting_peers") == 0 {
+            return self.count_evicted();
+        }
+        let is_linked = |line: &&str| line.starts_with("peer") && line.contains(",link=up,");
+        let linked = info.lines().filter(is_linked).count() as u64;
+        let reached = match self.ask(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
+            Reply::Integer(sites) => sites.unsigned_abs(),
+            _ => 0,
+        };
+        self.summary.leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
+        for _ in 0..MAX_WAITS {
+            let before = self.evicted.elsewhere;
+            park_timeout(QUIET);
+            self.count_evicted()?;
+            if self.evicted.elsewhere == before {
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -281,21 +363,21 @@ impl Import {
         if !self.has_begun {
             return Ok(());
         }
-        let pairs = |members: &Texts, scores: &[f64]| {
-            let mut args = Texts::default();
-            for (member, score) in members.iter().zip(scores) {
-                args.push(score.to_string().as_bytes());
-                args.push(member);
-            }
-            args
-        };
+
         // The source of a replay removes expired fields itself.
         let now = if self.is_replaying { 0 } else { clock::wall() };
         let (command, args) = match Value::read(&chunk.content, version, now) {
             Some(Value::List(args)) => ("RPUSH", args),
             Some(Value::Set(args)) => ("SADD", args),
             Some(Value::Hash(args)) => ("HSET", args),
-            Some(Value::SortedSet(members, scores)) => ("ZADD", pairs(&members, &scores)),
+            Some(Value::SortedSet(members, scores)) => {
+                let mut args = Texts::default();
+                for (member, score) in members.iter().zip(&scores) {
+                    args.push(score.to_string().as_bytes());
+                    args.push(member);
+                }
+                ("ZADD", args)
+            }
             _ => {
                 self.leave_out("a part is damaged", &chunk.key);
                 return Ok(());
@@ -335,12 +417,8 @@ impl Import {
         let keys =
             command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
         let key = keys.get(destination(command, keys.len())).copied().unwrap_or_default();
-        let label = || {
-            [&name.to_ascii_uppercase()[..], b" ", &key[..key.len().min(MAX_NAME)]]
-                .concat()
-                .trim_ascii_end()
-                .to_vec()
-        };
+        let key_start = &key[..key.len().min(MAX_NAME)];
+        let label = || [&name.to_ascii_uppercase()[..], b" ", key_start].concat().trim_ascii_end().to_vec();
         match &name[..] {
             b"select" => {
                 let number = args.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
@@ -392,11 +470,11 @@ impl Import {
         self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), kind)
     }
 
-    /// Does the same as an ordinary client.
+    /// Sends a command for a database without `QUIPU.REPLAY`, as an ordinary client does.
     fn send_plain(&mut self, database: u64, args: &[&[u8]], kind: Pending) -> Result<(), ImportError> {
         if self.selected != database {
             if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
-                return self.note(kind, Reply::Error(error));
+                return self.count_reply(kind, Reply::Error(error));
             }
             self.selected = database;
         }
@@ -417,7 +495,7 @@ impl Import {
         Ok(())
     }
 
-    /// Reads a reply. Returns false if there is one to every command.
+    /// Reads a reply. Returns false if no command is pending.
     fn receive(&mut self) -> Result<bool, ImportError> {
         let Some((kind, size)) = self.pending.pop_front() else { return Ok(false) };
         self.bytes -= size;
@@ -425,11 +503,11 @@ impl Import {
             Receiver::Server(pipe) => pipe.receive()?,
             Receiver::Scratch(scratch) => scratch.receive(),
         };
-        self.note(kind, reply).map(|()| true)
+        self.count_reply(kind, reply).map(|()| true)
     }
 
     /// Counts the result of a command.
-    fn note(&mut self, kind: Pending, reply: Reply) -> Result<(), ImportError> {
+    fn count_reply(&mut self, kind: Pending, reply: Reply) -> Result<(), ImportError> {
         match (kind, &reply) {
             (_, Reply::Error(error)) if FATAL.iter().any(|fatal| error.starts_with(fatal)) => {
                 return Err(ImportError::Refused(error.clone()));
@@ -442,7 +520,7 @@ impl Import {
                         Reply::Error(error) => Reply::Error(error.clone()),
                         _ => Reply::Error("the transaction has not run".to_owned()),
                     };
-                    self.note(kind, part)?;
+                    self.count_reply(kind, part)?;
                 }
             }
             (Pending::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
@@ -466,4 +544,42 @@ impl Import {
 /// Returns the position, among the keys of a command, of the one that receives the result.
 pub(crate) fn destination(command: Option<&CommandSpec>, keys: usize) -> usize {
     if command.is_some_and(CommandSpec::ends_with_destination) { keys.saturating_sub(1) } else { 0 }
+}
+
+/// Collects the commands of a transaction, so that an incomplete one is never applied.
+#[derive(Default)]
+pub(super) struct Batch {
+    commands: Vec<Texts>,
+    size: usize,
+    is_open: bool,
+}
+
+impl Batch {
+    /// Returns true between `MULTI` and `EXEC`.
+    pub(super) const fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Adds a command. Returns the commands that are ready to be applied together, without `MULTI` and `EXEC`.
+    pub(super) fn add(&mut self, command: Texts) -> Option<Vec<Texts>> {
+        if is_named(&command, "multi") {
+            self.is_open = true;
+        } else if is_named(&command, "exec") {
+            self.is_open = false;
+        } else if is_named(&command, "discard") {
+            *self = Self::default();
+        } else {
+            self.size += command.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
+            self.commands.push(command);
+        }
+        if self.is_open && self.size < MAX_TRANSACTION {
+            return None;
+        }
+        self.size = 0;
+        Some(std::mem::take(&mut self.commands))
+    }
+}
+
+pub(super) fn is_named(command: &Texts, name: &str) -> bool {
+    command.iter().next().is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
 }

@@ -55,9 +55,8 @@ impl Summary {
         for (reason, more) in &other.left_out {
             let left_out = self.left_out.entry(reason.clone()).or_default();
             left_out.count += more.count;
-            left_out
-                .names
-                .extend(more.names.iter().take(NAMED.saturating_sub(left_out.names.len())).cloned());
+            let room = NAMED.saturating_sub(left_out.names.len());
+            left_out.names.extend(more.names.iter().take(room).cloned());
         }
     }
 
@@ -68,6 +67,9 @@ impl Summary {
 
     /// Counts keys or commands that are left out. `name` can be empty.
     pub(super) fn leave_out(&mut self, reason: &str, name: &[u8], count: u64) {
+        if count == 0 {
+            return;
+        }
         let reason = &reason[..reason.floor_char_boundary(MAX_NAME)];
         let has_room = self.left_out.len() < MAX_REASONS || self.left_out.contains_key(reason);
         let left_out =
