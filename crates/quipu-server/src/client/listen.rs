@@ -6,11 +6,10 @@ use std::rc::Rc;
 
 use tokio::net::TcpListener;
 use tokio::task::spawn_local;
-use tokio::time::sleep;
 
 use super::connection;
+use crate::net::stream::accept;
 use crate::server::handle::ServerHandle;
-use crate::tasks::TICK;
 use crate::{Config, StartError};
 
 /// Number of further ports that are tried if the requested one is in use.
@@ -62,11 +61,7 @@ async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListen
 
 pub(crate) async fn accept_all(server: ServerHandle, listener: TcpListener, is_encrypted: bool) {
     loop {
-        let Ok((socket, address)) = listener.accept().await else {
-            // The process is out of file descriptors. Some will soon be free again.
-            sleep(TICK).await;
-            continue;
-        };
+        let (socket, address) = accept(&listener).await;
         let client = server.borrow_mut().admit(&socket, address);
         let server = Rc::clone(&server);
         // An error of one client's connection has no effect on others.

@@ -8,7 +8,7 @@ use quipu_site::Outcome;
 use quipu_store::{Output, play};
 
 use super::forward::unreachable_home;
-use crate::migration::progress::FollowProgress;
+use crate::migration::follow::FollowProgress;
 use crate::net::resp::Writer;
 use crate::shard::Shard;
 use crate::shard::global::Global;

@@ -3,33 +3,228 @@
 //! A thread connects to the Redis as a replica does, and to this server as a client. It imports a snapshot of the content, and then executes
 //! the commands that the Redis sends. After a lost link it goes on where it was, if the Redis still has what came after.
 
+use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::ops::RangeInclusive;
-use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use std::thread::park_timeout;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::{park_timeout, spawn};
 use std::time::Duration;
 
 use quipu_rdb::{Error, Input, Reader};
 
 use super::import::{Batch, Import, ImportError, is_named};
 use super::pipe::is_timeout;
-use super::progress::{FollowProgress, Stage, lock};
 use super::source::{Source, answer, connect, request};
+use super::summary::Summary;
 use super::with_slots;
 use crate::clock::steady;
 use crate::config::Config;
 use crate::slots::Range;
+use crate::tasks::{POLL_INTERVAL, lock};
 
 /// Time between two attempts to connect, and between two heartbeats, in milliseconds.
-const PAUSE: u64 = 1000;
+const INTERVAL: u64 = 1000;
 
 /// Maximum time for which commands that have arrived wait for further ones, in milliseconds.
 const MAX_DELAY: u64 = 100;
 
-/// Time after which a link that says nothing is lost, in milliseconds, as in Redis.
+/// Time after which a silent link is lost, in milliseconds, as in Redis.
 const SILENCE: u64 = 60_000;
+
+/// Time for which `REPLICAOF NO ONE` waits for a lost link, in milliseconds.
+const RESUME_TIMEOUT: u64 = 5000;
+
+/// The state of the thread, for `INFO` and `ROLE`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Stage {
+    #[default]
+    Connecting,
+    Syncing,
+    Streaming,
+    /// The thread has given up, or was stopped.
+    Ended,
+}
+
+/// The state that the thread and the server share.
+#[derive(Debug, Default)]
+pub(crate) struct FollowProgress(Mutex<FollowState>);
+
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+struct FollowState {
+    stage: Stage,
+    /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
+    is_leaving: bool,
+    is_stopped: bool,
+    /// True if everything is executed up to the end that the Redis has named.
+    is_confirmed: bool,
+    /// True if the thread has given up.
+    has_failed: bool,
+    /// True if the snapshot is complete.
+    has_snapshot: bool,
+    /// True if clients have written here since the snapshot began, or another site has changed something.
+    has_writes: bool,
+    /// The replication ID of the Redis, to which the offsets refer.
+    replication_id: Option<String>,
+    /// The offset up to which the changes of the Redis are executed here, in bytes.
+    offset: u64,
+    /// The offset that the thread must reach before it ends, if it is known.
+    end: u64,
+    /// The time at which the latest bytes arrived, by [`steady`].
+    last_io: u64,
+    summary: Summary,
+    problem: String,
+    /// The error with which the Redis has refused to name the end.
+    refusal: String,
+    /// The connection to the Redis, so that another thread can close it.
+    link: Option<TcpStream>,
+    /// The address from which the thread writes to this server.
+    own_address: String,
+}
+
+impl FollowProgress {
+    fn state(&self) -> MutexGuard<'_, FollowState> {
+        lock(&self.0)
+    }
+
+    /// Stops the thread. During a snapshot it ends at once. After it, the thread first executes what the Redis has changed so far,
+    /// unless this is called again.
+    pub(crate) fn leave(self: Arc<Self>, source: Source) {
+        let is_again = std::mem::replace(&mut self.state().is_leaving, true);
+        if is_again || self.stage() == Stage::Ended || !self.state().has_snapshot {
+            return self.stop();
+        }
+        spawn(move || {
+            // A full sync can give the Redis a new replication ID after it has answered.
+            let mut refusal = String::new();
+            let is_confirmed =
+                (0..2).find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| self.wait_for(&end)));
+            self.state().refusal = refusal;
+            self.state().is_confirmed = is_confirmed == Some(true);
+            self.stop();
+        });
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        self.state().stage
+    }
+
+    /// Returns the offset up to which the changes of the Redis are executed here, in bytes.
+    pub(crate) fn offset(&self) -> u64 {
+        self.state().offset
+    }
+
+    /// Writes the lines of `INFO` about the link.
+    pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
+        let FollowState { stage, offset, last_io, summary, problem, .. } = &*self.state();
+        let link = if *stage == Stage::Streaming { "up" } else { "down" };
+        let silence = steady().saturating_sub(*last_io) / 1000;
+        write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n")?;
+        write!(text, "master_sync_in_progress:{}\r\n", u8::from(*stage == Stage::Syncing))?;
+        write!(text, "slave_repl_offset:{offset}\r\nslave_read_only:0\r\n")?;
+        write!(text, "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n", summary.keys, summary.commands)?;
+        write!(text, "master_sync_left_out:{}\r\n", summary.total_left_out())?;
+        for (at, (reason, left_out)) in summary.left_out.iter().enumerate() {
+            write!(text, "master_left_out{at}:{}\r\n", left_out.describe(reason))?;
+        }
+        write!(text, "master_link_problem:{problem}\r\n")
+    }
+
+    /// Returns the problem of the link, which can be empty, and the result so far.
+    pub(super) fn report(&self) -> (String, Summary) {
+        let state = self.state();
+        (state.problem.clone(), state.summary.clone())
+    }
+
+    /// Records a write of a client. After that, a new snapshot of the Redis would undo it.
+    pub(crate) fn note_write(&self, client: &str) {
+        let mut state = self.state();
+        state.has_writes |= state.own_address != client;
+    }
+
+    /// Records changes that are not those of the Redis, here or at another site.
+    pub(crate) fn note_changes(&self) {
+        self.state().has_writes = true;
+    }
+
+    /// Returns the reply to `REPLICAOF NO ONE` after the end. It is `OK` only if nothing is missing.
+    pub(crate) fn final_status(&self) -> String {
+        let state = self.state();
+        let missing = state.end.saturating_sub(state.offset);
+        let mut problems = Vec::new();
+        if !state.has_snapshot {
+            let arrived = format!("{} keys have arrived", state.summary.keys);
+            problems.push(format!("the snapshot is incomplete: {arrived}, and FLUSHALL removes them"));
+        } else if missing > 0 && !state.has_failed {
+            problems.push(format!("the link was lost before the last {missing} bytes of changes"));
+        } else if !state.is_confirmed && !state.has_failed {
+            problems.push("Redis has not confirmed the end: its last changes may be missing".to_owned());
+        }
+        if state.has_failed {
+            let problem = &state.problem;
+            problems.push(format!("the replication has failed, so changes may be missing: {problem}"));
+        }
+        if !state.refusal.is_empty() {
+            problems.push(format!("Redis refuses INFO: {}", state.refusal.replace(char::is_control, " ")));
+        }
+        let left_out = state.summary.left_out.iter();
+        problems.extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
+        if problems.is_empty() { "OK".to_owned() } else { format!("OK, but {}", problems.join("; ")) }
+    }
+
+    /// Waits until the changes up to an offset are executed here. Returns false if the link stays lost, and `None` if it has another
+    /// replication ID.
+    fn wait_for(&self, (id, end): &(Option<String>, u64)) -> Option<bool> {
+        let mut linked = steady();
+        while !self.is_stopped() {
+            let mut state = self.state();
+            let is_same = id.is_none() || state.replication_id == *id;
+            state.end = if is_same { *end } else { 0 };
+            match state.stage {
+                Stage::Streaming if is_same && state.offset >= *end => return Some(true),
+                Stage::Streaming if is_same => linked = steady(),
+                Stage::Syncing => linked = steady(),
+                Stage::Connecting | Stage::Streaming if steady() < linked + RESUME_TIMEOUT => {}
+                Stage::Streaming => return None,
+                Stage::Connecting | Stage::Ended => break,
+            }
+            drop(state);
+            park_timeout(POLL_INTERVAL);
+        }
+        Some(false)
+    }
+
+    /// Makes the thread give up.
+    pub(super) fn fail(&self, problem: String) {
+        if let state @ FollowState { has_failed: false, .. } = &mut *self.state() {
+            state.has_failed = true;
+            state.problem = problem;
+        }
+        self.disconnect();
+    }
+
+    fn stop(&self) {
+        self.state().is_stopped = true;
+        self.disconnect();
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state().is_stopped
+    }
+
+    /// Returns true if the thread is to end.
+    fn is_over(&self) -> bool {
+        self.is_stopped() || self.state().has_failed
+    }
+
+    fn disconnect(&self) {
+        if let Some(link) = self.state().link.take() {
+            // It may have ended already.
+            let _ = link.shutdown(Shutdown::Both);
+        }
+    }
+}
 
 /// This server, as the thread reaches it.
 pub(crate) struct Target {
@@ -80,36 +275,35 @@ struct RedisLink {
     stream: TcpStream,
     progress: Arc<FollowProgress>,
     /// The time of the latest heartbeat.
-    told: u64,
+    last_heartbeat: u64,
 }
+
+type LinkInput = Input<RedisLink>;
 
 impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
-        self.told = steady();
-        match self.progress.stage() {
-            Stage::Streaming => {
-                request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
-            }
-            _ => self.stream.write_all(b"\n"),
+        self.last_heartbeat = steady();
+        if self.progress.stage() != Stage::Streaming {
+            return self.stream.write_all(b"\n");
         }
+        request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
     }
 }
 
 impl Read for RedisLink {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let begin = steady();
+        let deadline = steady() + SILENCE;
         loop {
             let stage = self.progress.stage();
-            if stage != Stage::Connecting && steady() >= self.told + PAUSE {
+            if stage != Stage::Connecting && steady() >= self.last_heartbeat + INTERVAL {
                 self.heartbeat()?;
             }
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
-                Err(error)
-                    if is_timeout(&error) && stage != Stage::Streaming && steady() < begin + SILENCE => {}
+                Err(error) if is_timeout(&error) && stage != Stage::Streaming && steady() < deadline => {}
                 Err(error) => return Err(error),
                 Ok(length) => {
-                    self.progress.heard.store(steady(), Relaxed);
+                    self.progress.state().last_io = steady();
                     return Ok(length);
                 }
             }
@@ -134,8 +328,8 @@ impl Follower {
         if let Err(LinkEnd::Lost(problem) | LinkEnd::Final(problem)) = self.follow_to_end() {
             self.progress.fail(problem);
         }
-        self.progress.cut();
-        self.progress.set(Stage::Ended);
+        self.progress.disconnect();
+        self.progress.state().stage = Stage::Ended;
     }
 
     fn follow_to_end(&mut self) -> Result<(), LinkEnd> {
@@ -147,24 +341,24 @@ impl Follower {
                 Ok(()) => "the connection was closed".to_owned(),
                 Err(LinkEnd::Lost(problem)) => problem,
             };
-            self.progress.cut();
-            *lock(&self.progress.problem) = problem;
-            self.progress.set(Stage::Connecting);
+            self.progress.disconnect();
+            self.progress.state().problem = problem;
+            self.progress.state().stage = Stage::Connecting;
             self.finish(&mut import)?;
             import.count_evicted()?;
-            park_timeout(Duration::from_millis(PAUSE));
+            park_timeout(Duration::from_millis(INTERVAL));
         };
         // If this fails, the server releases the TTLs when the connection ends.
         let ended = import.end_replay().and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
-        self.note(&import);
+        self.publish_summary(&import);
         result.and(ended.map_err(LinkEnd::from))?;
         Ok(self.finish(&mut import)?)
     }
 
     fn connect_here(&self) -> Result<Import, LinkEnd> {
         let stream = connect(&self.target.address)?;
-        *lock(&self.progress.own) = stream.local_addr()?.to_string();
+        self.progress.state().own_address = stream.local_addr()?.to_string();
         let mut import = Import::new(stream, self.target.password.as_deref(), true)?;
         import.begin_replay()?;
         if let Some(slots) = &self.target.slots {
@@ -178,10 +372,8 @@ impl Follower {
         let Some(own) = &self.target.slots else { return Ok(()) };
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(with_slots) {
-            let info = || {
-                Import::new(connect(&address)?, self.target.password.as_deref(), false)?
-                    .text(&[b"INFO", b"replication"])
-            };
+            let open = || Import::new(connect(&address)?, self.target.password.as_deref(), false);
+            let info = || open()?.text(&[b"INFO", b"replication"]);
             let has_followed =
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
             let is_own = |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
@@ -195,16 +387,14 @@ impl Follower {
     /// Connects to the Redis, and follows it until the link is lost.
     fn follow(&mut self, import: &mut Import) -> Result<(), LinkEnd> {
         let mut output = self.source.connect()?;
-        output.set_read_timeout(Some(Duration::from_millis(PAUSE)))?;
-        *lock(&self.progress.link) = Some(output.try_clone()?);
+        output.set_read_timeout(Some(Duration::from_millis(INTERVAL)))?;
+        self.progress.state().link = Some(output.try_clone()?);
         if self.progress.is_over() {
             return Ok(());
         }
-        let mut input = Input::new(RedisLink {
-            stream: output.try_clone()?,
-            progress: Arc::clone(&self.progress),
-            told: steady(),
-        });
+        let progress = Arc::clone(&self.progress);
+        let mut input =
+            Input::new(RedisLink { stream: output.try_clone()?, progress, last_heartbeat: steady() });
         self.source.log_in(&mut input, &mut output).map_err(LinkEnd::Lost)?;
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
@@ -215,17 +405,17 @@ impl Follower {
             // Not every server knows all of them.
             let _ = answer(&mut input)?;
         }
-        let known =
-            lock(&self.progress.replication_id).clone().map(|name| (name, (self.arrived + 1).to_string()));
+        let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
-        let (name, from) = known.unwrap_or_else(|| ("?".to_owned(), "-1".to_owned()));
+        let from = if is_resumed { (self.arrived + 1).to_string() } else { "-1".to_owned() };
+        let name = known.unwrap_or_else(|| "?".to_owned());
         request(&mut output, &["PSYNC", &name, &from])?;
         let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
         let unknown = || LinkEnd::Lost(format!("an unknown reply: {reply}"));
         let replication_id = match reply.split(' ').collect::<Vec<_>>()[..] {
             ["FULLRESYNC", name, offset] => {
                 let offset: i64 = offset.parse().map_err(|_| unknown())?;
-                input = self.snapshot(import, input)?;
+                input = self.full_sync(import, input)?;
                 self.arrived = u64::try_from(offset).map_err(|_| unknown())?;
                 name.to_owned()
             }
@@ -233,28 +423,24 @@ impl Follower {
             ["CONTINUE", name] if is_resumed => name.to_owned(),
             _ => return Err(unknown()),
         };
-        *lock(&self.progress.replication_id) = Some(replication_id);
+        self.progress.state().replication_id = Some(replication_id);
         self.execute(import, &mut input)
     }
 
-    /// Imports the content of the Redis.
-    fn snapshot(
-        &self,
-        import: &mut Import,
-        mut input: Input<RedisLink>,
-    ) -> Result<Input<RedisLink>, LinkEnd> {
-        let is_again = lock(&self.progress.replication_id).is_some() || import.summary().keys > 0;
-        if is_again && self.progress.has_writes.load(Relaxed) {
+    /// Imports a snapshot of the Redis.
+    fn full_sync(&self, import: &mut Import, mut input: LinkInput) -> Result<LinkInput, LinkEnd> {
+        let is_again = self.progress.state().replication_id.is_some() || import.summary().keys > 0;
+        if is_again && self.progress.state().has_writes {
             return Err(LinkEnd::Final(
                 "the link was lost for too long, and a new snapshot would undo what clients have written at this site or another one".to_owned(),
             ));
         }
-        self.progress.is_whole.store(false, Relaxed);
-        *lock(&self.progress.replication_id) = None;
+        self.progress.state().has_snapshot = false;
+        self.progress.state().replication_id = None;
         if is_again {
             import.start_again()?;
         }
-        self.progress.set(Stage::Syncing);
+        self.progress.state().stage = Stage::Syncing;
         // Empty lines are keepalives until the snapshot is ready.
         let mark = loop {
             match input.line()? {
@@ -263,12 +449,13 @@ impl Follower {
                 None => return Err(LinkEnd::Lost("the connection was closed".to_owned())),
             }
         };
-        let (mut reader, mut noted) = (Reader::new(input)?, steady());
+        let mut reader = Reader::new(input)?;
+        let mut published = steady();
         while let Some(item) = reader.next_item()? {
             import.add(item, reader.version())?;
-            if steady() >= noted + MAX_DELAY {
-                noted = steady();
-                self.note(import);
+            if steady() >= published + MAX_DELAY {
+                published = steady();
+                self.publish_summary(import);
             }
             if self.progress.is_over() {
                 return Err(LinkEnd::Lost("the snapshot transfer was stopped".to_owned()));
@@ -281,23 +468,25 @@ impl Follower {
             input.take(mark.len())?;
         }
         import.finish()?;
-        self.progress.is_whole.store(true, Relaxed);
+        self.progress.state().has_snapshot = true;
         Ok(input)
     }
 
     /// Executes the commands that the Redis sends. After a lost link, it sends an incomplete transaction again.
-    fn execute(&mut self, import: &mut Import, input: &mut Input<RedisLink>) -> Result<(), LinkEnd> {
+    fn execute(&mut self, import: &mut Import, input: &mut LinkInput) -> Result<(), LinkEnd> {
         self.finish(import)?;
-        lock(&self.progress.problem).clear();
-        self.progress.set(Stage::Streaming);
+        self.progress.state().problem.clear();
+        self.progress.state().stage = Stage::Streaming;
         input.source().heartbeat()?;
         let begin = self.arrived.wrapping_sub(input.place());
-        let (mut batch, mut finished, mut counted) = (Batch::default(), steady(), steady());
+        let mut batch = Batch::default();
+        let mut finished = steady();
+        let mut counted = steady();
         while !self.progress.is_over() {
-            let mut is_asked = false;
+            let mut wants_ack = false;
             match input.command() {
                 Ok(Some(command)) => {
-                    is_asked = is_named(&command, "replconf");
+                    wants_ack = is_named(&command, "replconf");
                     if let Some(commands) = batch.add(command) {
                         import.run(&commands)?;
                         self.arrived = begin.wrapping_add(input.place());
@@ -306,22 +495,22 @@ impl Follower {
                 Ok(None) => break,
                 Err(Error::Source(error)) if is_timeout(&error) => {
                     input.rewind();
-                    if steady() > self.progress.heard.load(Relaxed) + SILENCE {
+                    if steady() > self.progress.state().last_io + SILENCE {
                         return Err(LinkEnd::Lost("Redis does not respond".to_owned()));
                     }
                 }
                 Err(error) => return Err(error.into()),
             }
-            if steady() >= counted + PAUSE {
+            if steady() >= counted + INTERVAL {
                 // This also keeps the connection from being idle.
                 import.count_evicted()?;
                 counted = steady();
             }
-            if is_asked || !input.has_more() || steady() >= finished + MAX_DELAY {
+            if wants_ack || !input.has_more() || steady() >= finished + MAX_DELAY {
                 self.finish(import)?;
                 finished = steady();
             }
-            if is_asked {
+            if wants_ack {
                 input.source().heartbeat()?;
             }
         }
@@ -331,12 +520,12 @@ impl Follower {
     /// Waits until everything that has arrived is executed here.
     fn finish(&self, import: &mut Import) -> Result<(), ImportError> {
         import.finish()?;
-        self.note(import);
-        self.progress.offset.store(self.arrived, Relaxed);
+        self.publish_summary(import);
+        self.progress.state().offset = self.arrived;
         Ok(())
     }
 
-    fn note(&self, import: &Import) {
-        lock(&self.progress.summary).clone_from(import.summary());
+    fn publish_summary(&self, import: &Import) {
+        self.progress.state().summary.clone_from(import.summary());
     }
 }

@@ -13,7 +13,6 @@ mod files;
 pub(crate) mod follow;
 pub(crate) mod import;
 mod pipe;
-pub(crate) mod progress;
 mod scratch;
 pub(crate) mod source;
 pub(crate) mod state;

@@ -4,13 +4,11 @@ use std::fmt::Write;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::{fmt, fs, io};
 
 use quipu_site::IN_SYNC;
 
-use super::follow::{Follower, Target};
-use super::progress::{FollowProgress, Stage, lock};
+use super::follow::{FollowProgress, Follower, Stage, Target};
 use super::source::Source;
 use crate::logging::{Level, Logger};
 
@@ -26,7 +24,7 @@ pub(crate) struct Following {
     pub(crate) progress: Arc<FollowProgress>,
     /// The ranges whose keys are replicated.
     ranges: Vec<u16>,
-    /// The reasons for missing data that are in the server's log.
+    /// The reasons for missing data that were logged.
     reported: Vec<String>,
 }
 
@@ -87,19 +85,19 @@ impl Migration {
             progress.fail("a range has moved to or from this server".to_owned());
         }
         let stage = progress.stage();
-        let problem = progress.problem();
+        let (problem, summary) = progress.report();
         if !problem.is_empty() {
             logger.link_state(&source, &problem);
         } else if stage == Stage::Streaming {
             logger.link_state(&source, IN_SYNC);
         }
-        for (reason, left_out) in &lock(&progress.summary).left_out {
+        for (reason, left_out) in &summary.left_out {
             if !reported.contains(reason) {
                 reported.push(reason.clone());
                 logger.log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
             }
         }
-        let has_ended = stage == Stage::Ended && progress.stops.load(Relaxed);
+        let has_ended = stage == Stage::Ended && progress.is_stopped();
         if has_ended {
             logger.forget(&source);
             remove_marker(directory, logger);
