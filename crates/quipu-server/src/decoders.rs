@@ -2,6 +2,8 @@
 //!
 //! Imports: `link`, `net`.
 
+use std::iter::successors;
+
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
 use quipu_rdb::{Input, Item, Reader, seal_dump};
 use quipu_site::data_dir::{Rest, record, records, rest};
@@ -17,7 +19,7 @@ use crate::net::resp::{Request, Writer, parse};
 pub enum FuzzSource {
     /// Requests of a client.
     Client,
-    /// A file of the WAL.
+    /// A segment of the WAL.
     Wal,
     /// Messages of another site.
     Link,
@@ -68,9 +70,10 @@ fn feed_file(bytes: &[u8]) {
     site.check();
 }
 
-/// Reads requests and executes them. The site's log must then contain their effects.
+/// Reads requests and executes them. The site's WAL must then contain their effects.
 fn feed_requests(bytes: &[u8]) {
-    let (mut site, mut at) = (Site::new(), 0);
+    let mut site = Site::new();
+    let mut at = 0;
     while at < bytes.len() {
         let is_authorized = at % 2 == 0;
         let (args, length) = match parse(&bytes[at..], is_authorized) {
@@ -97,7 +100,7 @@ fn feed_requests(bytes: &[u8]) {
     for frame in site.store.take_frames() {
         assert_eq!(again.store.receive(&frame.bytes), Ok(Receipt::Applied), "a frame of one's own");
     }
-    assert_eq!(again.content(), site.content(), "the log shows something else");
+    assert_eq!(again.content(), site.content(), "the WAL shows something else");
     site.check();
 }
 
@@ -118,23 +121,20 @@ fn takes_memory(args: &[&[u8]]) -> bool {
     args.first().is_some_and(is_one) && args.get(2).is_some_and(|number| number.len() > 4)
 }
 
-/// Reads bytes as a file of the WAL, and as the content of valid records. Damaged bytes rarely have a valid checksum.
+/// Reads bytes as a segment of the WAL, and as the content of valid records. Damaged bytes rarely have a valid checksum.
 fn feed_wal(bytes: &[u8]) {
     let (frames, good) = records(bytes);
     assert_eq!(rest(&bytes[good..]) == Rest::Nothing, good == bytes.len());
-    let mut site = Site::new();
-    for frame in frames {
-        site.take_frame(frame);
-    }
-    site.check();
     let contents = split(bytes);
     let whole: Vec<u8> = contents.iter().flat_map(|content| record(content)).collect();
     assert_eq!(records(&whole), (contents.clone(), whole.len()));
-    let mut site = Site::new();
-    for frame in contents {
-        site.take_frame(frame);
+    for frames in [frames, contents] {
+        let mut site = Site::new();
+        for frame in frames {
+            site.take_frame(frame);
+        }
+        site.check();
     }
-    site.check();
 }
 
 /// Divides bytes into parts that are not empty. Two bytes before each are its length, and the last part is as long as there
@@ -149,7 +149,7 @@ fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// Does the opposite of [`split`].
+/// Joins parts, each after two bytes with its length, as [`split`] reads them.
 fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
     let length = |part: &[u8]| u16::try_from(part.len()).expect("examples are short").to_le_bytes();
     parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
@@ -158,20 +158,20 @@ fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
 /// A site that accepts every message.
 struct Site {
     store: Store,
-    waiting: CausalBuffer,
-    is_copied: bool,
+    causal_buffer: CausalBuffer,
+    has_snapshot: bool,
 }
 
 impl Site {
     fn new() -> Self {
         let mut store = Store::new(id("paris"), 7);
         store.write_format(FORMAT);
-        Self { store, waiting: CausalBuffer::default(), is_copied: false }
+        Self { store, causal_buffer: CausalBuffer::default(), has_snapshot: false }
     }
 
     fn take_frame(&mut self, frame: &[u8]) {
         // Damaged frames are expected to cause errors.
-        let _ = self.waiting.receive(&mut self.store, with_format(frame));
+        let _ = self.causal_buffer.receive(&mut self.store, with_format(frame));
     }
 
     fn take(&mut self, message: &Message<'_>) {
@@ -183,7 +183,7 @@ impl Site {
                 }
             }
             Message::SnapshotChunk(chunk) => {
-                self.is_copied = true;
+                self.has_snapshot = true;
                 let _ = self.store.add_chunk(chunk);
             }
             Message::Heartbeat { version, .. }
@@ -210,30 +210,23 @@ impl Site {
     /// Checks that everything the site has accepted can be read, changed and copied.
     fn check(&mut self) {
         for key in self.keys() {
-            for command in
-                ["GET", "HGETALL", "SMEMBERS", "PFCOUNT", "TTL", "QUIPU.EXPLAIN", "INCR", "PERSIST"]
-            {
+            for command in "GET HGETALL SMEMBERS PFCOUNT TTL QUIPU.EXPLAIN INCR PERSIST".split(' ') {
                 self.call(&[command.as_bytes(), &key]);
             }
             self.call(&[b"HINCRBY", &key, b"field", b"1"]);
         }
         let frames: Vec<_> = self.store.take_frames().collect();
-        let (mut from, mut chunks) = (Some(Cursor::default()), Vec::new());
-        while let Some(place) = from {
-            let (chunk, next) = self.store.snapshot_chunk(place, 1 << 20);
-            chunks.push(chunk);
-            from = next;
-        }
+        let chunks = snapshot_chunks(&mut self.store, 1 << 20);
         let mut snapshot =
-            Store::restore(id("tokyo"), 8, &self.store.snapshot_head()).expect("a copy of one's own");
+            Store::restore(id("tokyo"), 8, &self.store.snapshot_head()).expect("a snapshot of one's own");
         for chunk in chunks {
-            snapshot.add_chunk(&chunk).expect("a piece of one's own");
+            snapshot.add_chunk(&chunk).expect("a chunk of one's own");
         }
         let known = frames.iter().all(|frame| snapshot.receive(&frame.bytes).is_ok());
         assert!(known, "a frame of one's own is damaged");
         self.call(&[b"FLUSHALL"]);
         // A chunk of a snapshot may hold changes whose frames have not arrived yet. Until then they cannot be removed.
-        assert!(self.is_copied || self.keys().is_empty());
+        assert!(self.has_snapshot || self.keys().is_empty());
     }
 
     /// Returns what clients see of each key. The parts of a hash or set are in the order of names.
@@ -265,6 +258,12 @@ impl Site {
     }
 }
 
+fn snapshot_chunks(store: &mut Store, size: usize) -> Vec<Vec<u8>> {
+    let first = store.snapshot_chunk(Cursor::default(), size);
+    let chunks = successors(Some(first), |(_, next)| next.map(|cursor| store.snapshot_chunk(cursor, size)));
+    chunks.map(|(chunk, _)| chunk).collect()
+}
+
 /// Replaces the first byte by this program's version of the format, so that inputs of earlier versions remain useful.
 fn with_format(bytes: &[u8]) -> Vec<u8> {
     bytes.iter().take(1).map(|_| FORMAT).chain(bytes.iter().skip(1).copied()).collect()
@@ -281,7 +280,7 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         let long = [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n".to_vec(), vec![b'v'; 100], b"\r\n".to_vec()];
         return vec![line, long.concat(), COMMANDS.replace('|', "\n").into_bytes()];
     }
-    let (frames, mut store) = talk();
+    let (frames, mut store) = example_frames();
     if let FuzzSource::File = source {
         let mut file = quipu_rdb::Writer::new(Vec::new()).expect("memory");
         store.begin_save();
@@ -294,19 +293,16 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         let segment = frames.iter().flat_map(|frame| record(frame)).collect();
         return vec![joined(&frames), joined(&frames[..1]), segment];
     }
-    let (version, head) = (wire::encode(&store.version()), store.snapshot_head());
+    let version = wire::encode(&store.version());
     let version = Bytes::new(&version);
-    let (mut from, mut snapshot) =
-        (Some(Cursor::default()), Message::SnapshotHead(Bytes::new(&head)).encode());
-    while let Some(place) = from {
-        let (chunk, next) = store.snapshot_chunk(place, 100);
+    let mut snapshot = Message::SnapshotHead(Bytes::new(&store.snapshot_head())).encode();
+    for chunk in snapshot_chunks(&mut store, 100) {
         snapshot.extend(Message::SnapshotChunk(Bytes::new(&chunk)).encode());
-        from = next;
     }
     snapshot.extend(Message::SnapshotEnd(version).encode());
-    let report = Message::Heartbeat { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
+    let heartbeat = Message::Heartbeat { incarnation: id("oslo"), version, time: 1, sent: 1, arrived: 0 };
     let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
-    vec![snapshot, report.encode().into_iter().chain(frames).collect()]
+    vec![snapshot, heartbeat.encode().into_iter().chain(frames).collect()]
 }
 
 /// Commands whose changes have every form.
@@ -315,8 +311,9 @@ const COMMANDS: &str = "SET s text|INCRBY n 5|INCRBYFLOAT d .5|SADD m a b c|SREM
                         FLUSHALL|INCR n";
 
 /// Returns the frames of two sites, one of which starts several times, and the final store.
-fn talk() -> (Vec<Vec<u8>>, Store) {
-    let (mut frames, mut site) = (Vec::<Vec<u8>>::new(), Site::new());
+fn example_frames() -> (Vec<Vec<u8>>, Store) {
+    let mut frames: Vec<Vec<u8>> = Vec::new();
+    let mut site = Site::new();
     for (name, incarnation) in [("oslo", 1), ("oslo", 2), ("rome", 1), ("oslo", 3)] {
         site.store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), incarnation);
         site.store.write_format(FORMAT);

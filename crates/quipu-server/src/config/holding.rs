@@ -16,7 +16,7 @@ pub struct Holding {
     pub count: u16,
     /// The ranges of each process on this machine. Their ports follow each other.
     pub processes: Vec<Vec<u16>>,
-    /// The place of this process among them.
+    /// The index of this process among them.
     pub place: usize,
 }
 

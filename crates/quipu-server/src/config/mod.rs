@@ -33,11 +33,11 @@ pub struct Config {
     pub port: u16,
     /// True if the next free port is taken when this one is in use.
     pub or_next_port: bool,
-    /// The directory for the log.
+    /// The data directory.
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
-    /// The log through which the sites exchange their changes, in place of connections.
+    /// The shared log, through which the sites exchange their changes in place of links.
     pub shared_log: Option<SharedLog>,
     /// The ranges of keys that this server holds. `None` stands for all keys.
     pub ranges: Option<Holding>,
@@ -55,19 +55,19 @@ pub struct Config {
     pub max_clients_per_address: usize,
     /// Maximum number of commands of one client in a second. 0 means no limit.
     pub max_commands: u64,
-    /// Maximum memory in bytes. Above it, keys are removed or writes refused. 0 means no limit.
+    /// Maximum memory in bytes. Above it, keys are evicted or writes refused. 0 means no limit.
     pub max_memory: u64,
-    /// The keys that are removed when memory is full.
+    /// The eviction policy.
     pub policy: Policy,
-    /// Number of keys that are looked at for each one that is removed.
+    /// Number of keys that are sampled for each one that is evicted.
     pub samples: usize,
-    /// Time for which an id of a step counts once, in seconds.
+    /// Time for which the id of an increment counts once, in seconds.
     pub remember_ids: u64,
     /// True if the site leaves the cluster of its directory and founds a new one.
     pub alone: bool,
     /// True if the directory is a copy whose original is not used any more: the site keeps its parts of stocks.
     pub has_moved: bool,
-    /// The future of the site that has used the directory under another name.
+    /// The treatment of the site that has used the directory under another name.
     pub previous_site: PreviousSite,
     /// Returns the allocated memory in bytes. `None` takes the memory of the process, which can stay high after content
     /// was removed.
@@ -80,7 +80,7 @@ pub struct Config {
     pub acl_file: Option<PathBuf>,
     /// JSON over HTTP.
     pub http: Http,
-    /// The least level of messages for the operator.
+    /// The minimum level of messages that are logged.
     pub level: Level,
     /// The file of settings, for `CONFIG REWRITE`.
     pub file: Option<SettingsFile>,
@@ -110,7 +110,7 @@ pub struct LegacyCredentials {
     pub secret: Option<String>,
 }
 
-/// The future of a site whose directory another one uses.
+/// The treatment of the site that has used a data directory under another name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PreviousSite {
     /// It stays a member, and a message says so.
@@ -132,7 +132,7 @@ pub enum Fsync {
     Everysec,
     /// Replies wait until the operating system has the changes. It decides when they are on disk.
     No,
-    /// Replies wait until the log that all sites share has the changes. The data directory can be lost at any time.
+    /// Replies wait until the shared log has the changes. The data directory can be lost at any time.
     SharedLog,
 }
 
@@ -140,13 +140,10 @@ impl FromStr for Fsync {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        match name {
-            "always" => Ok(Self::Always),
-            "everysec" => Ok(Self::Everysec),
-            "no" => Ok(Self::No),
-            "log" => Ok(Self::SharedLog),
-            _ => Err(format!("`{name}` is not one of: always, everysec, no, log")),
-        }
+        let found = [Self::Always, Self::Everysec, Self::No, Self::SharedLog]
+            .into_iter()
+            .find(|fsync| fsync.name() == name);
+        found.ok_or_else(|| format!("`{name}` is not one of: always, everysec, no, log"))
     }
 }
 
@@ -168,7 +165,7 @@ impl fmt::Display for Fsync {
 }
 
 impl Config {
-    /// True if only programs on this machine can connect.
+    /// Returns true if only programs on this machine can connect.
     pub(crate) fn is_local(&self) -> bool {
         self.bind.iter().all(IpAddr::is_loopback)
     }
@@ -203,7 +200,7 @@ impl Config {
         self.shared_log.as_ref().is_some_and(|shared_log| shared_log.only_reads)
     }
 
-    /// True if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
+    /// Returns true if the port for encrypted connections is the only one. As in Redis, the ordinary port is then 0.
     pub const fn has_only_tls(&self) -> bool {
         self.tls.port.is_some() && self.port == 0 && !self.or_next_port
     }

@@ -75,31 +75,31 @@ pub struct Http {
 }
 
 impl Http {
-    /// True if only programs on this machine can read and change the content over HTTP.
+    /// Returns true if only programs on this machine can read and change the content over HTTP.
     pub(crate) fn is_local(&self) -> bool {
         self.address.is_none_or(|address| address.ip().is_loopback())
     }
 }
 
-/// The log that all sites share.
+/// The settings of the shared log.
 #[derive(Clone, Debug, Default)]
 pub struct SharedLog {
-    /// The addresses of NATS servers, such as `nats://localhost:4222`. The path of the first one is the name of the log.
+    /// The addresses of NATS servers, such as `nats://localhost:4222`. The path of the first one is the name of the shared log.
     pub address: String,
     /// The file with the credentials for NATS.
     pub credentials: Option<PathBuf>,
-    /// True if this server only reads the log. It is no member of the cluster then.
+    /// True if this server only reads the shared log. It is no member of the cluster then.
     pub only_reads: bool,
 }
 
 impl SharedLog {
     /// Returns the address under which the members of the cluster know a site. It has also the one for connections, because a
-    /// cluster can change between these and the log. Nobody knows a server that only reads.
+    /// cluster can change between these and the shared log. Nobody knows a server that only reads.
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
         if self.only_reads { ON_SHARED_LOG.to_owned() } else { format!("{ON_SHARED_LOG}{direct}/{site}") }
     }
 
-    /// Returns an address as messages show it: only the name if the site uses a log.
+    /// Returns an address as messages show it: only the name if the site uses a shared log.
     pub(crate) fn shown(address: &str) -> &str {
         Self::parse(address).map_or(address, |(site, _)| site)
     }
@@ -109,7 +109,7 @@ impl SharedLog {
         Self::parse(address).map_or(address, |(_, direct)| direct)
     }
 
-    /// Returns the site's name and the address for connections, if the site uses a log.
+    /// Returns the site's name and the address for connections, if the site uses a shared log.
     pub(crate) fn parse(address: &str) -> Option<(&str, &str)> {
         let (direct, site) = address.strip_prefix(ON_SHARED_LOG)?.split_once('/')?;
         Some((site, direct))
