@@ -14,30 +14,15 @@ const NAMED: usize = 10;
 #[derive(Debug)]
 pub enum StartError {
     /// A file or directory cannot be used.
-    Data {
-        /// The file or directory.
-        path: PathBuf,
-        /// The error.
-        error: io::Error,
-    },
+    Data(PathBuf, io::Error),
     /// Another server uses the directory.
     InUse(PathBuf),
     /// Something in the data directory is missing or damaged.
-    Directory {
-        /// The directory.
-        path: PathBuf,
-        /// The error.
-        error: OpenError,
-    },
+    Directory(PathBuf, OpenError),
     /// The repaired directory lacks content that another site must send, and no site is given.
     LacksSnapshot(PathBuf),
     /// The server cannot listen on an address.
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The error.
-        error: io::Error,
-    },
+    Listen(SocketAddr, io::Error),
     /// Other machines can reach the address, and the password or the secret is missing.
     Open,
     /// The certificates cannot be used.
@@ -46,13 +31,8 @@ pub enum StartError {
     Users(String),
     /// Other machines can reach the address for HTTP, and the password is missing.
     OpenHttp,
-    /// A setting has no such value.
-    Setting {
-        /// The name of the setting.
-        name: String,
-        /// The reason.
-        reason: &'static str,
-    },
+    /// The setting with this name has an invalid value, for this reason.
+    Setting(String, &'static str),
     /// The asynchronous runtime cannot be created.
     Runtime(io::Error),
     /// The server has stopped, and the disk refused its latest changes.
@@ -67,23 +47,19 @@ pub enum StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Data { path, error } => write!(f, "cannot use `{}`: {error}", path.display()),
+            Self::Data(path, error) => write!(f, "cannot use `{}`: {error}", path.display()),
             Self::InUse(path) => {
                 write!(f, "another server uses `{}`: choose another directory with --data", path.display())
             }
-            Self::Directory { path, error: error @ OpenError::Unreadable(..) } => {
-                write!(f, "data directory `{}`: {error}", path.display())
-            }
-            Self::Directory { path, error: error @ OpenError::Missing(name) } if name == "site" => {
-                write!(
-                    f,
-                    "data directory `{}`: {error}; give the name of the site with --site",
-                    path.display()
-                )
-            }
-            Self::Directory { path, error } => {
-                let path = path.display();
-                write!(f, "data directory `{path}`: {error}; recover it with `quipu repair {path}`")
+            Self::Directory(path, error) => {
+                write!(f, "data directory `{}`: {error}", path.display())?;
+                match error {
+                    OpenError::Unreadable(..) => Ok(()),
+                    OpenError::Missing(name) if name == "site" => {
+                        f.write_str("; give the name of the site with --site")
+                    }
+                    _ => write!(f, "; recover it with `quipu repair {}`", path.display()),
+                }
             }
             Self::LacksSnapshot(path) => write!(
                 f,
@@ -91,7 +67,7 @@ impl fmt::Display for StartError {
                  repair the damaged directory with --alone",
                 path.display()
             ),
-            Self::Listen { address, error } => write!(f, "cannot listen on {address}: {error}"),
+            Self::Listen(address, error) => write!(f, "cannot listen on {address}: {error}"),
             Self::Open => f.write_str(
                 "other machines can reach this address: set --requirepass (or --aclfile) and --secret",
             ),
@@ -99,7 +75,7 @@ impl fmt::Display for StartError {
             Self::OpenHttp => f.write_str(
                 "other machines can reach the address of --http: set --requirepass (or --aclfile)",
             ),
-            Self::Setting { name, reason } => write!(f, "setting `{name}`: {reason}"),
+            Self::Setting(name, reason) => write!(f, "setting `{name}`: {reason}"),
             Self::Runtime(error) => write!(f, "cannot start: {error}"),
             Self::Unsaved { problem, keys } => {
                 write!(f, "stopped, but the latest changes could not be written to disk: {problem}")?;

@@ -37,9 +37,7 @@ async fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartE
     let mut port = config.port;
     loop {
         match listen_on(&config.bind, port).await {
-            Err(StartError::Listen { error, .. })
-                if error.kind() == io::ErrorKind::AddrInUse && port < last =>
-            {
+            Err(StartError::Listen(_, error)) if error.kind() == io::ErrorKind::AddrInUse && port < last => {
                 port += 1;
             }
             other => return other,
@@ -51,7 +49,7 @@ async fn listen_on(addresses: &[IpAddr], mut port: u16) -> Result<(Vec<TcpListen
     let mut listeners = Vec::new();
     for address in addresses {
         let address = SocketAddr::new(*address, port);
-        let failed = |error| StartError::Listen { address, error };
+        let failed = |error| StartError::Listen(address, error);
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         port = listener.local_addr().map_err(failed)?.port();
         listeners.push(listener);

@@ -187,11 +187,11 @@ impl Config {
         }
         if self.fsync == Fsync::SharedLog && self.shared_log.is_none() {
             let reason = "`log` needs the address of a log that all sites share (--log)";
-            return Err(StartError::Setting { name: "fsync".to_owned(), reason });
+            return Err(StartError::Setting("fsync".to_owned(), reason));
         }
         if self.is_read_replica() && (self.alone || self.previous_site == PreviousSite::Leaves) {
             let reason = "this server does not change the cluster: leave out --alone and --rename";
-            return Err(StartError::Setting { name: "read-only".to_owned(), reason });
+            return Err(StartError::Setting("read-only".to_owned(), reason));
         }
         Ok(())
     }

@@ -86,7 +86,7 @@ pub(crate) async fn listen(
     let scheme = if has_tls { "https" } else { "http" };
     for (address, is_for_metrics) in [(http.address, false), (http.metrics, true)] {
         let Some(address) = address else { continue };
-        let failed = |error| StartError::Listen { address, error };
+        let failed = |error| StartError::Listen(address, error);
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let (endpoints, origins, path) = if is_for_metrics {

@@ -103,7 +103,7 @@ fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
 /// Saves the ranges with which the next start begins.
 fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
     let Some(holding) = &config.ranges else { return Ok(()) };
-    holding.save(&config.data, held).map_err(|error| StartError::Data { path: config.data.clone(), error })
+    holding.save(&config.data, held).map_err(|error| StartError::Data(config.data.clone(), error))
 }
 
 /// Adds the shard of a range.

@@ -63,7 +63,7 @@ pub(crate) fn open(
     let Recovered { mut content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes: found } =
         recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
-    let failed = |error| StartError::Data { path: directory.clone(), error };
+    let failed = |error| StartError::Data(directory.clone(), error);
     notes.extend(content.store.check_starts().map_err(std::io::Error::other).map_err(failed)?);
     content.store.set_time(clock::wall());
     if config.ranges.is_some() {

@@ -51,7 +51,7 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     let files = Directory(dir.to_path_buf());
     let (site, previous_name) = site_name(config, &files)?;
     let me = ReplicaId::new(NodeName::new(&site), incarnation);
-    let unreadable = |error| StartError::Directory { path: dir.to_path_buf(), error };
+    let unreadable = |error| StartError::Directory(dir.to_path_buf(), error);
     if has_lost_manifest(&files).map_err(unusable(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
@@ -133,7 +133,7 @@ fn is_full(error: &io::Error) -> bool {
 
 /// Returns the conversion of an error that concerns a file or directory.
 fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
-    |error| StartError::Data { path: path.to_path_buf(), error }
+    |error| StartError::Data(path.to_path_buf(), error)
 }
 
 fn check_empty(dir: &Path) -> io::Result<()> {
@@ -167,7 +167,7 @@ pub fn repair(
     let from = Directory(damaged.to_path_buf());
     let name = site.map(str::to_owned).or_else(|| read_name(&from).ok().flatten()).unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
-    let unreadable = |error| StartError::Directory { path: damaged.to_path_buf(), error };
+    let unreadable = |error| StartError::Directory(damaged.to_path_buf(), error);
     data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
 }
 
@@ -215,7 +215,7 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
 fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<String>), StartError> {
     let known = match (read_name(directory), &config.site) {
         (Err(_), Some(_)) => None,
-        (known, _) => known.map_err(|error| StartError::Directory { path: directory.0.clone(), error })?,
+        (known, _) => known.map_err(|error| StartError::Directory(directory.0.clone(), error))?,
     };
     let name = config.site.clone().or_else(|| known.clone());
     let name = name.unwrap_or_else(|| format!("site-{:04x}", fastrand::u16(..)));

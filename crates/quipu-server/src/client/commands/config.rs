@@ -57,7 +57,7 @@ pub(crate) fn set_all(
     settings: &[(String, String)],
 ) -> std::result::Result<(), StartError> {
     for (name, value) in settings {
-        write(server, name, value).map_err(|reason| StartError::Setting { name: name.clone(), reason })?;
+        write(server, name, value).map_err(|reason| StartError::Setting(name.clone(), reason))?;
     }
     Ok(())
 }
