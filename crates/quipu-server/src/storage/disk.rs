@@ -182,7 +182,7 @@ impl Disk {
         });
         state.publish_segments();
         state.set_problem(problem.map(ToString::to_string));
-        let worker = Worker::new(Arc::clone(&state), fsync);
+        let worker = WalThread::new(Arc::clone(&state), fsync);
         spawn_thread(move || worker.run(&inbox));
         let disk = Self { jobs, compactor_jobs, state, progress, fsync };
         let compactor = Compactor::new(directory, snapshot, &disk);
@@ -271,7 +271,7 @@ impl Disk {
         lock(&self.state.status).queued_chunks < MAX_QUEUED_CHUNKS
     }
 
-    /// Returns the position up to which the WAL was handed over.
+    /// Returns the position up to which the WAL was handed to the disk.
     pub(crate) fn sent(&self) -> u64 {
         self.state.sent.load(Ordering::Relaxed)
     }
@@ -339,7 +339,7 @@ impl Disk {
 }
 
 /// The thread that writes the WAL.
-struct Worker {
+struct WalThread {
     state: Arc<DiskState>,
     fsync: Fsync,
     /// The time at which the latest sync began.
@@ -352,7 +352,7 @@ struct Worker {
     syncing: Option<JoinHandle<Synced>>,
 }
 
-impl Worker {
+impl WalThread {
     fn new(state: Arc<DiskState>, fsync: Fsync) -> Self {
         Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
     }

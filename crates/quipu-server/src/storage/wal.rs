@@ -133,10 +133,10 @@ impl FileWal {
 
     fn read_from_known(&mut self, position: u64) -> io::Result<CachedFrame> {
         let base = self.segments.iter().rev().find(|base| **base <= position).copied().unwrap_or(0);
-        if self.open.as_ref().is_none_or(|(open, _)| *open != base) {
-            self.open = Some((base, self.directory.open(&file_name("log", base))?));
-        }
-        let Some((_, file)) = &self.open else { return Err(io::ErrorKind::NotFound.into()) };
+        let (_, file) = match &mut self.open {
+            Some(open) if open.0 == base => open,
+            other => other.insert((base, self.directory.open(&file_name("log", base))?)),
+        };
         let bytes = read_record(file, position - base)?;
         let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
         let frame = Frame::from_bytes(record.to_vec()).map_err(io::Error::other)?;
