@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::{Increments, Scalar};
+use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Incarnation, Incarnations};
 use crate::collections::block::COPIED;
@@ -37,7 +37,8 @@ impl Fields {
     /// Applies a change of one field. Its key has no expiry.
     pub(crate) fn apply_to(&mut self, field: &[u8], change: &Change<'_>, cx: &ApplyContext<'_>) {
         let ApplyContext { author, incarnations, mark, seed } = *cx;
-        let is_done = if let Self::Few(block) = self { block.apply(field, change, author) } else { false };
+        let is_done =
+            if let Self::Few(block) = self { packed::apply(block, field, change, author) } else { false };
         if !is_done {
             self.change(field, seed, |scalar| scalar.apply(change, author, incarnations, mark));
         }
@@ -47,7 +48,7 @@ impl Fields {
     #[inline]
     pub(crate) fn shown(&self, field: &[u8], incarnations: &Incarnations) -> Shown<'_> {
         match self {
-            Self::Few(block) => block.find(field).map_or(Shown::Nothing, |entry| entry.shown()),
+            Self::Few(block) => block.find(field).map_or(Shown::Nothing, |entry| packed::shown(&entry)),
             Self::Many(many) => {
                 many.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(incarnations))
             }
@@ -68,13 +69,13 @@ impl Fields {
 
     /// Returns true if a field may have several sums.
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
-        if let Self::Few(block) = self { block.sums_in(field) > 1 } else { true }
+        if let Self::Few(block) = self { packed::sums_in(block, field) > 1 } else { true }
     }
 
     /// Returns the sum of an incarnation in a field.
     pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => block.increments_of(field, incarnation),
+            Self::Few(block) => packed::increments_of(block, field, incarnation),
             Self::Many(many) => many.table.get(field)?.increments_of(incarnation).cloned(),
         }
     }
@@ -87,7 +88,7 @@ impl Fields {
     /// The fields that have a value, with the values that readers see.
     pub(crate) fn pairs(&self, incarnations: &Incarnations) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let all = match self {
-            Self::Few(block) => Either::Few(block.entries().map(|entry| (entry.name, entry.shown()))),
+            Self::Few(block) => Either::Few(block.entries().map(|entry| (entry.name, packed::shown(&entry)))),
             Self::Many(many) => {
                 let fields = many.alive.from(0).filter_map(|cell| many.table.at(cell));
                 Either::Many(fields.map(|(name, scalar)| (name, scalar.shown(incarnations))))
@@ -99,7 +100,9 @@ impl Fields {
     /// Returns a field and its value by its index in [`Self::pairs`].
     pub(crate) fn nth(&self, index: usize, incarnations: &Incarnations) -> Option<(&[u8], Cow<'_, [u8]>)> {
         let (name, shown) = match self {
-            Self::Few(block) => block.entries().nth(index).map(|entry| (entry.name, entry.shown()))?,
+            Self::Few(block) => {
+                block.entries().nth(index).map(|entry| (entry.name, packed::shown(&entry)))?
+            }
             Self::Many(many) => {
                 let (name, scalar) = many.table.at(many.alive.nth(index)?)?;
                 (name, scalar.shown(incarnations))

@@ -31,7 +31,7 @@
 mod bits;
 pub(crate) mod commands;
 mod merge;
-mod packed;
+pub(super) mod packed;
 mod score;
 pub(crate) mod value;
 pub(crate) mod writes;

@@ -135,136 +135,150 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     (first, total, removed)
 }
 
-impl<'a> Entry<'a> {
-    /// Returns the field of a hash as readers see it.
-    #[inline]
-    pub(crate) fn shown(&self) -> Shown<'a> {
-        match self.parts() {
-            (Some(bytes), None) => Shown::Bytes(bytes),
-            (Some(bytes), Some(sum)) => match Number::parse(bytes) {
-                Some(base) => Shown::Sum(base.plus(&sum)),
-                None => Shown::Bytes(bytes),
-            },
-            (None, sum) => Shown::Sum(sum.unwrap_or(Number::ZERO)),
-        }
-    }
-
-    /// Returns the written value, and the sum of all increments.
-    #[inline]
-    pub(super) fn parts(&self) -> (Option<&'a [u8]>, Option<Number>) {
-        let mut bytes = self.value;
-        let mut sum = None;
-        if self.form > 1 {
-            let mut all = Number::ZERO;
-            for _ in 0..take(&mut bytes) {
-                // The last change does not matter.
-                (0..2).for_each(|_| _ = take(&mut bytes));
-                let (_, total, removed) = take_sum(&mut bytes);
-                all = all.plus(&total).minus(&removed.1);
-            }
-            sum = Some(all);
-            if self.form == 2 {
-                return (None, sum);
-            }
-        }
-        (0..if self.form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
-        (Some(bytes), sum)
+/// Returns the field of a hash as readers see it.
+#[inline]
+pub(crate) fn shown<'a>(entry: &Entry<'a>) -> Shown<'a> {
+    match decode(entry.form, entry.value) {
+        (Some(bytes), None) => Shown::Bytes(bytes),
+        (Some(bytes), Some(sum)) => match Number::parse(bytes) {
+            Some(base) => Shown::Sum(base.plus(&sum)),
+            None => Shown::Bytes(bytes),
+        },
+        (None, sum) => Shown::Sum(sum.unwrap_or(Number::ZERO)),
     }
 }
 
-impl Block<Scalar> {
-    /// Returns the number of sums of a counter in a field.
-    pub(crate) fn sums_in(&self, field: &[u8]) -> u64 {
-        self.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
+/// Returns the written value, and the sum of all increments.
+#[inline]
+pub(super) fn decode(form: u8, mut bytes: &[u8]) -> (Option<&[u8]>, Option<Number>) {
+    let mut sum = None;
+    if form > 1 {
+        let mut all = Number::ZERO;
+        for _ in 0..take(&mut bytes) {
+            // The last change does not matter.
+            (0..2).for_each(|_| _ = take(&mut bytes));
+            let (_, total, removed) = take_sum(&mut bytes);
+            all = all.plus(&total).minus(&removed.1);
+        }
+        sum = Some(all);
+        if form == 2 {
+            return (None, sum);
+        }
     }
+    (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut bytes));
+    (Some(bytes), sum)
+}
 
-    /// Returns the sum of an incarnation in a field.
-    pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
-        let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
-        let origin = self.origin();
-        let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
-        sums.filter(|(is_folded, increments)| !is_folded && increments.last.incarnation() == incarnation)
-            .last()
-            .map(|(_, increments)| increments)
+/// Returns the number of sums of a counter in a field.
+pub(crate) fn sums_in(block: &Block<Scalar>, field: &[u8]) -> u64 {
+    block.find(field).ok().filter(|entry| entry.form > 1).map_or(0, |mut entry| take(&mut entry.value))
+}
+
+/// Returns the sum of an incarnation in a field.
+pub(crate) fn increments_of(
+    block: &Block<Scalar>,
+    field: &[u8],
+    incarnation: Incarnation,
+) -> Option<Increments> {
+    let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
+    let origin = block.origin();
+    let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
+    sums.filter(|(is_folded, increments)| !is_folded && increments.last.incarnation() == incarnation)
+        .last()
+        .map(|(_, increments)| increments)
+}
+
+/// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.
+pub(crate) fn apply(
+    block: &mut Block<Scalar>,
+    field: &[u8],
+    change: &Change<'_>,
+    author: &Author<'_>,
+) -> bool {
+    match change {
+        Change::Write { time, value, .. } if value.len() < BYTES => {
+            write_value(block, field, *time, value, author)
+        }
+        Change::Increment { total, by, .. } => increment(block, field, total, by, author.dot).is_some(),
+        _ => false,
     }
+}
 
-    /// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.
-    pub(crate) fn apply(&mut self, field: &[u8], change: &Change<'_>, author: &Author<'_>) -> bool {
-        match change {
-            Change::Write { time, value, .. } if value.len() < BYTES => {
-                self.write(field, *time, value, author)
+/// Writes a field that is new, or whose author had seen its value.
+pub(crate) fn write_value(
+    block: &mut Block<Scalar>,
+    field: &[u8],
+    time: u64,
+    value: &[u8],
+    author: &Author<'_>,
+) -> bool {
+    let dot = author.dot;
+    let place = match block.find(field) {
+        Err(count) if count < ENTRIES => block.size()..block.size(),
+        Ok(mut entry) if entry.form < 2 => {
+            let (known, _) = take_change(entry.form, &block.origin(), &mut entry.value);
+            if !is_seen(author, known) {
+                return false;
             }
-            Change::Increment { total, by, .. } => self.increment(field, total, by, author.dot).is_some(),
-            _ => false,
+            entry.place
         }
+        _ => return false,
+    };
+    let origin = Origin { dot, time };
+    let is_last = place.end == block.size();
+    let is_put = block.put_with(place, field, origin, BYTES, |origin, bytes| {
+        Some(pack_value((dot, time, value), true, origin, bytes))
+    });
+    if is_put && is_last {
+        renew(block, &origin);
     }
+    is_put
+}
 
-    /// Writes a field that is new, or whose author had seen its value.
-    pub(crate) fn write(&mut self, field: &[u8], time: u64, value: &[u8], author: &Author<'_>) -> bool {
-        let dot = author.dot;
-        let place = match self.find(field) {
-            Err(count) if count < ENTRIES => self.size()..self.size(),
-            Ok(mut entry) if entry.form < 2 => {
-                let (known, _) = take_change(entry.form, &self.origin(), &mut entry.value);
-                if !is_seen(author, known) {
-                    return false;
-                }
-                entry.place
-            }
-            _ => return false,
-        };
-        let origin = Origin { dot, time };
-        let is_last = place.end == self.size();
-        let is_put = self.put_with(place, field, origin, BYTES, |origin, bytes| {
-            Some(pack_value((dot, time, value), true, origin, bytes))
-        });
-        if is_put && is_last {
-            self.renew(&origin);
-        }
-        is_put
+/// Sets the only sum of a field, if it has the same length afterwards.
+pub(crate) fn increment(
+    block: &mut Block<Scalar>,
+    field: &[u8],
+    total: &Number,
+    by: &Number,
+    dot: Dot,
+) -> Option<()> {
+    let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
+    let origin = block.origin();
+    let end = entry.place.end;
+    let count = take(&mut entry.value);
+    let from = end - entry.value.len();
+    let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
+    let until = end - entry.value.len();
+    let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
+    if count > 1 || is_folded || !is_next || increments.is_closed(total, by, 0) {
+        return None;
     }
+    (increments.last, increments.total) = (dot, total.clone());
+    let mut bytes = Vec::with_capacity(32);
+    increments.pack(false, &origin, &mut bytes);
+    block.overwrite(from..until, &bytes).then_some(())
+}
 
-    /// Sets the only sum of a field, if it has the same length afterwards.
-    pub(crate) fn increment(&mut self, field: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
-        let mut entry = self.find(field).ok().filter(|entry| entry.form > 1)?;
-        let origin = self.origin();
-        let end = entry.place.end;
-        let count = take(&mut entry.value);
-        let from = end - entry.value.len();
-        let (is_folded, mut increments) = Increments::unpack(&origin, &mut entry.value);
-        let until = end - entry.value.len();
-        let is_next = increments.last.incarnation() == dot.incarnation() && increments.last < dot;
-        if count > 1 || is_folded || !is_next || increments.is_closed(total, by, 0) {
-            return None;
-        }
-        (increments.last, increments.total) = (dot, total.clone());
-        let mut bytes = Vec::with_capacity(32);
-        increments.pack(false, &origin, &mut bytes);
-        self.overwrite(from..until, &bytes).then_some(())
+/// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes several fields
+/// often writes all, and then they take less memory.
+fn renew(block: &mut Block<Scalar>, change: &Origin) {
+    let origin = block.origin();
+    let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
+    let first = block.entries().next().filter(|first| first.form == 1 && first.place.end < block.size());
+    let is_written = |mut first: Entry<'_>| {
+        let (dot, time) = take_change(1, &origin, &mut first.value);
+        is_same(dot, time)
+    };
+    if is_same(origin.dot, origin.time) || !first.is_some_and(is_written) {
+        return;
     }
-
-    /// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes several fields
-    /// often writes all, and then they take less memory.
-    fn renew(&mut self, change: &Origin) {
-        let origin = self.origin();
-        let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
-        let first = self.entries().next().filter(|first| first.form == 1 && first.place.end < self.size());
-        let is_written = |mut first: Entry<'_>| {
-            let (dot, time) = take_change(1, &origin, &mut first.value);
-            is_same(dot, time)
-        };
-        if is_same(origin.dot, origin.time) || !first.is_some_and(is_written) {
-            return;
+    block.compare_to(change, |entry, bytes| {
+        if entry.form > 1 {
+            return Scalar::unpack(entry.form, entry.value, &origin).pack(change, bytes).unwrap_or_default();
         }
-        self.compare_to(change, |entry, bytes| {
-            if entry.form > 1 {
-                return Scalar::unpack(entry.form, entry.value, &origin)
-                    .pack(change, bytes)
-                    .unwrap_or_default();
-            }
-            let mut value = entry.value;
-            let (dot, at) = take_change(entry.form, &origin, &mut value);
-            pack_value((dot, at, value), true, change, bytes)
-        });
-    }
+        let mut value = entry.value;
+        let (dot, at) = take_change(entry.form, &origin, &mut value);
+        pack_value((dot, at, value), true, change, bytes)
+    });
 }

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::Scalar;
+use super::packed::decode;
 use super::value::{Value, Write};
 use crate::causal::Dot;
-use crate::collections::block::Entry;
 use crate::number::Number;
 use crate::ordered;
 use crate::varint::take;
@@ -109,15 +109,10 @@ impl Scalar {
 #[inline]
 pub(crate) fn score_in(form: u8, mut value: &[u8]) -> f64 {
     if form > 1 {
-        return incremented_score_in(form, value);
+        let (written, increments) = decode(form, value);
+        let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
+        return increments.map_or(written, |increments| written + increments.to_float());
     }
     (0..if form == 0 { 1 } else { 3 }).for_each(|_| _ = take(&mut value));
     Written::from_bytes(value).score
-}
-
-/// Returns the score that is encoded in a block, for a member with increments.
-fn incremented_score_in(form: u8, value: &[u8]) -> f64 {
-    let (written, increments) = Entry { name: &[], form, value, place: 0..0 }.parts();
-    let written = written.map_or(0.0, |bytes| Written::from_bytes(bytes).score);
-    increments.map_or(written, |increments| written + increments.to_float())
 }

@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 
 use super::change::{FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
-use super::string::{Increments, Scalar};
+use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
 use crate::causal::{Author, Incarnation, Incarnations};
 use crate::collections::block::ENTRIES;
@@ -116,7 +116,7 @@ impl SortedSet {
     /// Returns the increments of an incarnation in a member.
     pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => block.increments_of(member, incarnation),
+            Self::Few(block) => packed::increments_of(block, member, incarnation),
             Self::Many(_) => self.incremented_at(member)?.1.increments_of(incarnation).cloned(),
         }
     }
@@ -124,7 +124,7 @@ impl SortedSet {
     /// Returns true if a member may have several sums.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
-            Self::Few(block) => block.sums_in(member) > 1,
+            Self::Few(block) => packed::sums_in(block, member) > 1,
             Self::Many(many) => many.is_other(member),
         }
     }
@@ -174,7 +174,7 @@ impl SortedSet {
     /// Writes a score. Returns false and changes nothing if that needs the member's whole content.
     fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) -> bool {
         match self {
-            Self::Few(block) => return block.write(member, time, &written.to_bytes(), author),
+            Self::Few(block) => return packed::write_value(block, member, time, &written.to_bytes(), author),
             Self::Many(many) => many.write(author, time, written, member),
         }
         true
@@ -221,7 +221,7 @@ impl SortedSet {
                 if let Self::Few(block) = self
                     && is_whole
                     && mark == 0
-                    && block.increment(member, total, by, author.dot).is_some()
+                    && packed::increment(block, member, total, by, author.dot).is_some()
                 {
                     return;
                 }
