@@ -28,7 +28,7 @@ const FIRST: std::ops::RangeInclusive<i64> = -4950..=4933;
 
 /// A decimal with 17 places. Sums are exact, so they do not depend on the order of additions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Encoded", into = "Encoded")]
+#[serde(try_from = "EncodedNumber", into = "EncodedNumber")]
 pub(crate) struct Number(Units);
 
 /// A number of units of 10^-17. Each has one form.
@@ -41,14 +41,14 @@ enum Units {
 
 /// The encoded form, which is short for small integers.
 #[derive(Serialize, Deserialize)]
-enum Encoded {
+enum EncodedNumber {
     Whole(i64),
     Exact(i128),
     /// Everything else, in format 5.
     Wide(ByteBuf),
 }
 
-impl From<Number> for Encoded {
+impl From<Number> for EncodedNumber {
     fn from(number: Number) -> Self {
         match (number.as_integer(), number.units()) {
             (Some(integer), _) => Self::Whole(integer),
@@ -58,18 +58,18 @@ impl From<Number> for Encoded {
     }
 }
 
-impl TryFrom<Encoded> for Number {
+impl TryFrom<EncodedNumber> for Number {
     type Error = &'static str;
 
-    fn try_from(encoded: Encoded) -> Result<Self, Self::Error> {
+    fn try_from(encoded: EncodedNumber) -> Result<Self, Self::Error> {
         match encoded {
-            Encoded::Whole(integer) => Ok(integer.into()),
-            Encoded::Exact(units) => Ok(Self::of(units)),
+            EncodedNumber::Whole(integer) => Ok(integer.into()),
+            EncodedNumber::Exact(units) => Ok(Self::of(units)),
             // The sum of many numbers can be a little larger than each of them.
-            Encoded::Wide(bytes) if bytes.len() as u64 <= BITS / 4 => {
+            EncodedNumber::Wide(bytes) if bytes.len() as u64 <= BITS / 4 => {
                 Ok(Self::of_many(BigInt::from_signed_bytes_le(&bytes)))
             }
-            Encoded::Wide(_) => Err("a number is too large"),
+            EncodedNumber::Wide(_) => Err("a number is too large"),
         }
     }
 }

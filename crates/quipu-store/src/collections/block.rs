@@ -59,7 +59,7 @@ pub(crate) struct Block<V> {
 
 /// An encoded entry.
 #[derive(Clone)]
-pub(crate) struct Entry<'a> {
+pub(crate) struct BlockEntry<'a> {
     pub(crate) name: &'a [u8],
     pub(crate) form: u8,
     pub(crate) value: &'a [u8],
@@ -97,7 +97,7 @@ impl<V: Packed> Block<V> {
     }
 
     /// Returns the encoded entries.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = BlockEntry<'_>> {
         let mut rest = &self.bytes[self.begin()..];
         std::iter::from_fn(move || if rest.is_empty() { None } else { Some(self.take_entry(&mut rest)) })
     }
@@ -120,7 +120,7 @@ impl<V: Packed> Block<V> {
 
     /// Returns an entry, or the number of entries if there is none with this name.
     #[inline]
-    pub(crate) fn find(&self, name: &[u8]) -> Result<Entry<'_>, usize> {
+    pub(crate) fn find(&self, name: &[u8]) -> Result<BlockEntry<'_>, usize> {
         let bytes = &self.bytes[..];
         let last = name.last().copied().unwrap_or(0);
         let (mut at, mut count) = (self.begin(), 0);
@@ -144,7 +144,7 @@ impl<V: Packed> Block<V> {
 
     /// Takes the entry at the beginning of the bytes, which are the end of the block.
     #[inline]
-    fn take_entry<'a>(&self, rest: &mut &'a [u8]) -> Entry<'a> {
+    fn take_entry<'a>(&self, rest: &mut &'a [u8]) -> BlockEntry<'a> {
         let from = self.size() - rest.len();
         let (form, size, length);
         if let [head @ ..128, short @ ..128, after @ ..] = *rest {
@@ -159,10 +159,10 @@ impl<V: Packed> Block<V> {
         let (name, after) = rest.split_at(size);
         let (value, after) = after.split_at(length);
         *rest = after;
-        Entry { name, form, value, place: from..self.size() - after.len() }
+        BlockEntry { name, form, value, place: from..self.size() - after.len() }
     }
 
-    pub(crate) fn value(&self, entry: &Entry<'_>) -> V {
+    pub(crate) fn value(&self, entry: &BlockEntry<'_>) -> V {
         V::unpack(entry.form, entry.value, &self.origin())
     }
 
@@ -200,7 +200,7 @@ impl<V: Packed> Block<V> {
     }
 
     /// Encodes all values anew, as differences to another origin. `pack` appends an encoded value and returns its form.
-    pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&Entry<'_>, &mut Vec<u8>) -> u8) {
+    pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8) {
         let mut bytes = origin.encoded();
         let mut value = Vec::new();
         bytes.reserve_exact(self.size());

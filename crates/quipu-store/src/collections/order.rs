@@ -74,13 +74,13 @@ impl Order {
     }
 
     /// Returns the cells in a range of positions. Only the leaves that the iterator reaches are read.
-    pub(crate) fn range(&self, range: Range<usize>) -> Cells<'_> {
-        Cells { root: &self.root, range: range.start..range.end.min(self.len), front: &[], back: &[] }
+    pub(crate) fn range(&self, range: Range<usize>) -> OrderedCells<'_> {
+        OrderedCells { root: &self.root, range: range.start..range.end.min(self.len), front: &[], back: &[] }
     }
 }
 
 /// The cells in a range of positions.
-pub(crate) struct Cells<'a> {
+pub(crate) struct OrderedCells<'a> {
     root: &'a Node,
     range: Range<usize>,
     /// The rest of the leaf at each end of the range, once it is found.
@@ -88,7 +88,7 @@ pub(crate) struct Cells<'a> {
     back: &'a [u32],
 }
 
-impl Iterator for Cells<'_> {
+impl Iterator for OrderedCells<'_> {
     type Item = u32;
 
     #[inline]
@@ -106,7 +106,7 @@ impl Iterator for Cells<'_> {
     }
 }
 
-impl DoubleEndedIterator for Cells<'_> {
+impl DoubleEndedIterator for OrderedCells<'_> {
     #[inline]
     fn next_back(&mut self) -> Option<u32> {
         let at = self.range.next_back()?;

@@ -43,7 +43,7 @@ pub(super) const REPL_ALL: u8 = 3;
 /// The state of a script between two of its parts.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
-pub(super) struct State {
+pub(super) struct ScriptState {
     pub(super) flags: ScriptFlags,
     is_read_only: bool,
     /// True if the script has asked for the types of RESP3.
@@ -57,7 +57,7 @@ pub(super) struct State {
     pub(super) registry: Option<Registry>,
 }
 
-impl State {
+impl ScriptState {
     pub(super) fn new(flags: ScriptFlags, is_read_only: bool) -> Self {
         Self { flags, is_read_only: is_read_only || flags.is_reader(), ..Self::default() }
     }
@@ -66,7 +66,7 @@ impl State {
 /// The host of one part of a script.
 pub(super) struct Context<'a> {
     caller: &'a mut dyn Caller,
-    state: &'a mut State,
+    state: &'a mut ScriptState,
     gauges: Option<Gauges>,
     /// The time at which this part began.
     begin: Duration,
@@ -97,7 +97,7 @@ impl Host for Context<'_> {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(caller: &'a mut dyn Caller, state: &'a mut State, begin: Duration) -> Self {
+    pub(super) fn new(caller: &'a mut dyn Caller, state: &'a mut ScriptState, begin: Duration) -> Self {
         Self { gauges: caller.gauges(), caller, state, begin, is_overdue: false }
     }
 

@@ -30,16 +30,16 @@ if name then return functions[name](keys, arguments) end";
 
 thread_local! {
     /// The interpreter that is not in use. Making one takes a hundred times longer than a small script.
-    static IDLE: Cell<Option<Box<Parts>>> = const { Cell::new(None) };
+    static IDLE: Cell<Option<Box<Interpreter>>> = const { Cell::new(None) };
 }
 
 /// An interpreter that a script uses. Others can use it afterwards.
 pub(super) struct Engine {
     /// `None` only while it is dropped.
-    parts: Option<Box<Parts>>,
+    inner: Option<Box<Interpreter>>,
 }
 
-pub(super) struct Parts {
+pub(super) struct Interpreter {
     pub(super) machine: Machine,
     /// Programs by their hash, and whether they are libraries.
     programs: BTreeMap<(Hash, bool), (Program, ScriptFlags)>,
@@ -52,26 +52,26 @@ pub(super) struct Parts {
 }
 
 impl std::ops::Deref for Engine {
-    type Target = Parts;
+    type Target = Interpreter;
 
-    fn deref(&self) -> &Parts {
-        self.parts.as_ref().expect("an engine has its parts until it is dropped")
+    fn deref(&self) -> &Interpreter {
+        self.inner.as_ref().expect("an engine has its interpreter until it is dropped")
     }
 }
 
 impl std::ops::DerefMut for Engine {
-    fn deref_mut(&mut self) -> &mut Parts {
-        self.parts.as_mut().expect("an engine has its parts until it is dropped")
+    fn deref_mut(&mut self) -> &mut Interpreter {
+        self.inner.as_mut().expect("an engine has its interpreter until it is dropped")
     }
 }
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        if let Some(mut parts) = self.parts.take() {
-            parts.next = None;
-            parts.names.iter().for_each(|name| parts.machine.globals().set(name.clone(), Value::Nil));
-            parts.machine.stop();
-            IDLE.set(Some(parts));
+        if let Some(mut inner) = self.inner.take() {
+            inner.next = None;
+            inner.names.iter().for_each(|name| inner.machine.globals().set(name.clone(), Value::Nil));
+            inner.machine.stop();
+            IDLE.set(Some(inner));
         }
     }
 }
@@ -79,18 +79,18 @@ impl Drop for Engine {
 impl Engine {
     /// Takes the thread's interpreter, or makes one.
     pub(super) fn take(rng: &mut fastrand::Rng) -> Self {
-        let parts = IDLE.take().unwrap_or_else(|| {
+        let inner = IDLE.take().unwrap_or_else(|| {
             let mut machine = Machine::new(rng.u64(..));
             let redis = library::install(&mut machine);
             let names = [b"KEYS", b"ARGV"].map(|name| machine.maker().text(name));
             let launcher = machine.compile(LAUNCHER, "").expect("the launcher is valid");
-            Box::new(Parts { machine, programs: BTreeMap::new(), next: None, launcher, names, redis })
+            Box::new(Interpreter { machine, programs: BTreeMap::new(), next: None, launcher, names, redis })
         });
-        Self { parts: Some(parts) }
+        Self { inner: Some(inner) }
     }
 }
 
-impl Parts {
+impl Interpreter {
     /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
     fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<(Program, ScriptFlags)> {
         if let Some(known) = self.programs.get(&(*hash, is_library)) {

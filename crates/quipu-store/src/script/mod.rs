@@ -29,7 +29,7 @@ use crate::protocol::{Failure, Output};
 use crate::store::Store;
 use crate::store::scripts::cache::Cache;
 use crate::store::scripts::{Hash, ScriptFlags, ScriptSource, hash};
-use context::{Context, State};
+use context::{Context, ScriptState};
 use engine::Engine;
 pub use functions::run_function_command;
 use replies::{Types, reply};
@@ -139,7 +139,7 @@ pub struct Script {
     engine: Engine,
     /// The hash of the script, or the name of the function.
     name: String,
-    state: State,
+    state: ScriptState,
     /// The time that its parts have taken.
     time: Duration,
 }
@@ -207,7 +207,7 @@ impl Script {
         if is_read_only && flags.is_writer() {
             return Err(Failure::new("ERR Can not execute a script with write flag using *_ro command."));
         }
-        Ok(Self { engine, name, state: State::new(flags, is_read_only), time: Duration::ZERO })
+        Ok(Self { engine, name, state: ScriptState::new(flags, is_read_only), time: Duration::ZERO })
     }
 
     /// Runs the script until it has made a number of steps. Returns true if it has ended. `now` is the time of the host.

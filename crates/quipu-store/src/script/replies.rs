@@ -32,7 +32,7 @@ pub(super) struct LuaReply {
 
 struct Open {
     table: Table,
-    kind: Kind,
+    kind: TableKind,
     /// The values that are missing.
     missing: usize,
     /// The key of a map, once it is known.
@@ -40,7 +40,7 @@ struct Open {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum TableKind {
     List,
     /// A table with the field `map`.
     Map,
@@ -70,10 +70,10 @@ impl LuaReply {
         }
         while let Some(open) = self.open.last_mut() {
             match (open.kind, open.key.take()) {
-                (Kind::List, _) => open.table.push(value),
-                (Kind::Set, _) => open.table.set(value, Value::Bool(true)),
-                (Kind::Map, Some(key)) => open.table.set(key, value),
-                (Kind::Map, None) => open.key = Some(value),
+                (TableKind::List, _) => open.table.push(value),
+                (TableKind::Set, _) => open.table.set(value, Value::Bool(true)),
+                (TableKind::Map, Some(key)) => open.table.set(key, value),
+                (TableKind::Map, None) => open.key = Some(value),
             }
             open.missing -= 1;
             if open.missing > 0 {
@@ -85,21 +85,21 @@ impl LuaReply {
         self.done = value;
     }
 
-    fn wrap(&self, table: Table, kind: Kind) -> Value {
+    fn wrap(&self, table: Table, kind: TableKind) -> Value {
         let name: &[u8] = match kind {
-            Kind::List => return Value::Table(table),
-            Kind::Map => b"map",
-            Kind::Set => b"set",
+            TableKind::List => return Value::Table(table),
+            TableKind::Map => b"map",
+            TableKind::Set => b"set",
         };
         field(&self.maker, name, Value::Table(table))
     }
 
-    fn begin(&mut self, kind: Kind, missing: usize) {
-        let kind = if self.is_resp3 { kind } else { Kind::List };
+    fn begin(&mut self, kind: TableKind, missing: usize) {
+        let kind = if self.is_resp3 { kind } else { TableKind::List };
         let (elements, entries) = match kind {
-            Kind::List => (missing, 0),
-            Kind::Map => (0, missing / 2),
-            Kind::Set => (0, missing),
+            TableKind::List => (missing, 0),
+            TableKind::Map => (0, missing / 2),
+            TableKind::Set => (0, missing),
         };
         if !self.reserve(missing.saturating_mul(size_of::<Value>())) {
             return;
@@ -165,34 +165,34 @@ impl Output for LuaReply {
     }
 
     fn array(&mut self, length: usize) {
-        self.begin(Kind::List, length);
+        self.begin(TableKind::List, length);
     }
 
     fn map(&mut self, pairs: usize) {
-        self.begin(Kind::Map, 2 * pairs);
+        self.begin(TableKind::Map, 2 * pairs);
     }
 
     fn set(&mut self, length: usize) {
-        self.begin(Kind::Set, length);
+        self.begin(TableKind::Set, length);
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.begin(Kind::List, if self.is_resp3 { pairs } else { 2 * pairs });
+        self.begin(TableKind::List, if self.is_resp3 { pairs } else { 2 * pairs });
     }
 
     fn pair(&mut self) {
         if self.is_resp3 {
-            self.begin(Kind::List, 2);
+            self.begin(TableKind::List, 2);
         }
     }
 
     fn streams(&mut self, streams: usize) {
-        self.begin(Kind::Map, if self.is_resp3 { 2 * streams } else { streams });
+        self.begin(TableKind::Map, if self.is_resp3 { 2 * streams } else { streams });
     }
 
     fn stream(&mut self) {
         if !self.is_resp3 {
-            self.begin(Kind::List, 2);
+            self.begin(TableKind::List, 2);
         }
     }
 }
@@ -207,7 +207,7 @@ pub(super) struct Types {
 }
 
 /// The reply that a table stands for.
-enum Shape {
+enum TableReply {
     Error(Text),
     Status(Text),
     Double(f64),
@@ -218,7 +218,7 @@ enum Shape {
     List,
 }
 
-impl Shape {
+impl TableReply {
     fn of(table: &Table) -> Self {
         let text = |table: &Table, name: &[u8]| match table.get_text(name) {
             Value::Text(text) => Some(text),
@@ -263,22 +263,22 @@ fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
     };
     let room = room.checked_sub(TABLE)?;
     let after = |room, value: Value| room_after(&value, room, depth + 1);
-    match Shape::of(table) {
+    match TableReply::of(table) {
         // A byte that is not UTF-8 becomes three.
-        Shape::Error(text) | Shape::Status(text) | Shape::BigNumber(text) => {
+        TableReply::Error(text) | TableReply::Status(text) | TableReply::BigNumber(text) => {
             room.checked_sub(3 * text.bytes().len())
         }
-        Shape::Verbatim { text, .. } => room.checked_sub(text.bytes().len()),
-        Shape::Double(_) => room.checked_sub(DOUBLE),
-        Shape::Map(map) => {
+        TableReply::Verbatim { text, .. } => room.checked_sub(text.bytes().len()),
+        TableReply::Double(_) => room.checked_sub(DOUBLE),
+        TableReply::Map(map) => {
             map.entries().try_fold(room.checked_sub(8 * map.slots())?, |room, (key, value)| {
                 after(after(room, key)?, value)
             })
         }
-        Shape::Set(set) => set
+        TableReply::Set(set) => set
             .entries()
             .try_fold(room.checked_sub(8 * set.slots())?, |room, (member, _)| after(room, member)),
-        Shape::List => elements(table).try_fold(room, after),
+        TableReply::List => elements(table).try_fold(room, after),
     }
 }
 
@@ -306,29 +306,29 @@ impl Types {
     }
 
     fn write_table(self, table: &Table, out: &mut dyn Output, depth: usize) {
-        match Shape::of(table) {
-            Shape::Error(text) => out.error(&String::from_utf8_lossy(text.bytes())),
-            Shape::Status(text) => out.status(&line(&text)),
-            Shape::Double(number) => out.double(number),
-            Shape::BigNumber(digits) if self.are_all_known => out.big_number(&line(&digits)),
-            Shape::BigNumber(digits) => out.bulk(line(&digits).as_bytes()),
-            Shape::Verbatim { format, text } if self.are_all_known => {
+        match TableReply::of(table) {
+            TableReply::Error(text) => out.error(&String::from_utf8_lossy(text.bytes())),
+            TableReply::Status(text) => out.status(&line(&text)),
+            TableReply::Double(number) => out.double(number),
+            TableReply::BigNumber(digits) if self.are_all_known => out.big_number(&line(&digits)),
+            TableReply::BigNumber(digits) => out.bulk(line(&digits).as_bytes()),
+            TableReply::Verbatim { format, text } if self.are_all_known => {
                 let format = [0, 1, 2].map(|at| format.bytes().get(at).copied().unwrap_or(b' '));
                 out.verbatim(format, text.bytes());
             }
-            Shape::Verbatim { text, .. } => out.bulk(text.bytes()),
-            Shape::Map(map) => {
+            TableReply::Verbatim { text, .. } => out.bulk(text.bytes()),
+            TableReply::Map(map) => {
                 out.map(map.entries().count());
                 for (key, value) in map.entries() {
                     self.write(&key, out, depth);
                     self.write(&value, out, depth);
                 }
             }
-            Shape::Set(set) => {
+            TableReply::Set(set) => {
                 out.set(set.entries().count());
                 set.entries().for_each(|(member, _)| self.write(&member, out, depth));
             }
-            Shape::List => {
+            TableReply::List => {
                 out.array(elements(table).count());
                 elements(table).for_each(|value| self.write(&value, out, depth));
             }

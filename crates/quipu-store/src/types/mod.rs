@@ -41,7 +41,7 @@ pub(crate) use hll::Shares;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
-pub(crate) use stream::{Entry as StreamEntry, Stream};
+pub(crate) use stream::{Stream, StreamEntry};
 pub(crate) use zset::SortedSet;
 
 // The types, their content, and the names that `TYPE` replies with. Readers see the first type that has a value. Frames

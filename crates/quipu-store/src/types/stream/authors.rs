@@ -22,7 +22,7 @@ const MAX_WALKED: usize = 64;
 pub(super) struct Authors {
     spans: Vec<Span>,
     /// Built when the lag of a group first needs it, and updated from then on.
-    index: OnceLock<Box<Index>>,
+    index: OnceLock<Box<LagIndex>>,
 }
 
 /// Bounds for the entries of one incarnation. Removals do not narrow them.
@@ -39,7 +39,7 @@ struct Span {
 
 /// The changes that added the entries.
 #[derive(Clone, Default)]
-struct Index {
+struct LagIndex {
     /// The [key] of each entry that one change added.
     dots: IdSet,
     /// The ids that several sites added concurrently.
@@ -102,7 +102,7 @@ impl Authors {
     }
 }
 
-impl Index {
+impl LagIndex {
     fn of(entries: &Sequence<Added>) -> Self {
         let mut index = Self::default();
         let mut keys = Vec::new();
@@ -151,7 +151,7 @@ impl Stream {
         if is_near {
             return self.undelivered(group).count();
         }
-        let index = self.authors.index.get_or_init(|| Box::new(Index::of(&self.entries)));
+        let index = self.authors.index.get_or_init(|| Box::new(LagIndex::of(&self.entries)));
         let later = self.authors.spans.iter().map(|&Span { incarnation, .. }| {
             let next = group.delivered_of(incarnation).saturating_add(1);
             index.dots.count(key(incarnation, next), key(incarnation, u64::MAX))

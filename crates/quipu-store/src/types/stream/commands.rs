@@ -71,14 +71,14 @@ enum Limit {
 }
 
 /// The options of `XADD` and `XTRIM`, and the arguments after them.
-struct Options<'a> {
+struct XaddOptions<'a> {
     trim: Option<Trim>,
     only_known: bool,
     is_late: bool,
     rest: Arguments<'a>,
 }
 
-impl<'a> Options<'a> {
+impl<'a> XaddOptions<'a> {
     /// Parses the options of `XADD`, or those of `XTRIM` if `adds` is false.
     fn parse(args: Arguments<'a>, adds: bool) -> Result<Self> {
         let mut limit = None;
@@ -160,13 +160,13 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 /// clients may have added newer entries here.
 pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
-    let Options { trim, only_known, is_late, rest } = Options::parse(&args[1..], true)?;
+    let XaddOptions { trim, only_known, is_late, rest } = XaddOptions::parse(&args[1..], true)?;
     let (wanted, texts) = rest.split_first().ok_or_else(|| Failure::wrong_number("xadd"))?;
-    let wanted = Wanted::parse(wanted)?;
+    let wanted = NewId::parse(wanted)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
         return Err(Failure::wrong_number("xadd"));
     }
-    if matches!(wanted, Wanted::Id(Id::MIN)) {
+    if matches!(wanted, NewId::Id(Id::MIN)) {
         return Err(Failure::new("ERR The ID specified in XADD must be greater than 0-0"));
     }
     let stream = store.part::<Stream>(key)?;
@@ -181,16 +181,16 @@ pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     }
     let mark = mark_of_ids(store);
     let id = match wanted {
-        Wanted::Any => {
+        NewId::Any => {
             let ms = store.now().max(last.ms);
             last.new_at(ms, mark).or_else(|| last.new_at(ms.checked_add(1)?, mark))
         }
-        Wanted::At(ms) => last.new_at(ms, mark),
-        Wanted::Id(id) if is_late => {
+        NewId::At(ms) => last.new_at(ms, mark),
+        NewId::Id(id) if is_late => {
             let is_free = |id: &Id| stream.is_none_or(|stream| !stream.has_entry(*id));
             std::iter::successors(Some(id), |id| id.next()).find(is_free)
         }
-        Wanted::Id(id) => Some(id).filter(|id| *id > last),
+        NewId::Id(id) => Some(id).filter(|id| *id > last),
     };
     let id = id.ok_or(TOO_SMALL)?;
     store.require(STREAMS, "streams")?;
@@ -206,14 +206,14 @@ pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// The id that `XADD` asks for.
-enum Wanted {
+enum NewId {
     Any,
     /// Any id with this time.
     At(u64),
     Id(Id),
 }
 
-impl Wanted {
+impl NewId {
     fn parse(text: &[u8]) -> Result<Self> {
         if text == b"*" {
             return Ok(Self::Any);
@@ -227,7 +227,7 @@ impl Wanted {
 
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 pub(crate) fn xtrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let options = Options::parse(&args[1..], false)?;
+    let options = XaddOptions::parse(&args[1..], false)?;
     let removed = options.trim.map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
     reply(out, removed)
 }

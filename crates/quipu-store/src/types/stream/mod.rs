@@ -86,7 +86,7 @@ pub(crate) enum StreamChange<'a> {
 
 /// An entry as readers see it: names and values by turns.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Entry<'a> {
+pub(crate) struct StreamEntry<'a> {
     pub(crate) id: Id,
     pub(crate) texts: Vec<&'a [u8]>,
 }
@@ -109,13 +109,13 @@ impl Stream {
     }
 
     /// Returns the entries from one id to another.
-    pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = Entry<'_>> {
+    pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.entries.from(from).take_while(move |entry| entry.compare(&until).is_le());
         entries.map(|entry| self.entry(&entry))
     }
 
     /// Returns the entries from one id to another, beginning with the last one.
-    pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = Entry<'_>> {
+    pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
         let entries = self.entries.back_from(until).take_while(move |entry| entry.compare(&from).is_ge());
         entries.map(|entry| self.entry(&entry))
     }
@@ -152,7 +152,7 @@ impl Stream {
     }
 
     /// Returns the entries that arrived after a place, in the order of arrival.
-    pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = Entry<'_>> {
+    pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = StreamEntry<'_>> {
         self.elements_after(place).map(|(_, entry)| self.entry(&entry))
     }
 
@@ -187,14 +187,17 @@ impl Stream {
     }
 
     /// Returns an entry of a chunk. If two sites concurrently added entries with the same id, it has the contents of both.
-    fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> Entry<'a> {
+    fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> StreamEntry<'a> {
         let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
             entry.values().map(|(_, content)| self.names.unpack(content)).collect();
         ordered::sort(&mut contents);
         contents.dedup();
         let id = entry.position();
         let first = contents.pop().unwrap_or_default();
-        Entry { id, texts: if contents.is_empty() { first } else { [contents.concat(), first].concat() } }
+        StreamEntry {
+            id,
+            texts: if contents.is_empty() { first } else { [contents.concat(), first].concat() },
+        }
     }
 }
 
@@ -360,7 +363,7 @@ impl Part for Stream {
     }
 
     fn memory(&self, _: &Incarnations, samples: usize) -> usize {
-        let size = |entry: Entry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
+        let size = |entry: StreamEntry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
         extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
     }
 

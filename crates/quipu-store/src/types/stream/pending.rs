@@ -136,7 +136,7 @@ impl PendingList {
         let mut consumer = None;
         let mut is_left = false;
         self.entries.retain(Some((&id, &id)), &mut |_, write| {
-            consumer.get_or_insert_with(|| Name::from_slice(unpacked(write.value).1));
+            consumer.get_or_insert_with(|| ConsumerName::from_slice(unpacked(write.value).1));
             let stays = !goes(write);
             is_left |= stays;
             stays
@@ -191,13 +191,13 @@ impl PendingList {
 }
 
 /// The name of a consumer.
-type Name = SmallVec<[u8; 64]>;
+type ConsumerName = SmallVec<[u8; 64]>;
 
 /// The content of the indexes for one entry.
 #[derive(PartialEq)]
 struct Owner {
     id: Id,
-    consumer: Name,
+    consumer: ConsumerName,
     is_contested: bool,
 }
 

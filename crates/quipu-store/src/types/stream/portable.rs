@@ -2,7 +2,7 @@
 
 use super::groups::Group;
 use super::id::{Arrival, Id};
-use super::{Entry, Stream};
+use super::{Stream, StreamEntry};
 use crate::collections::Container;
 
 pub(crate) struct PlainStream<'a> {
@@ -32,7 +32,7 @@ impl Stream {
     pub(crate) fn plain(&self) -> PlainStream<'_> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
         for (place, entry) in self.elements_after(Arrival::default()) {
-            let Entry { id, texts } = self.entry(&entry);
+            let StreamEntry { id, texts } = self.entry(&entry);
             entries.push((id, texts));
             places.push(place);
         }
@@ -64,7 +64,7 @@ impl Stream {
             groups: self.groups().map(|group| self.dumped_group(group)).collect(),
             ..quipu_rdb::Stream::default()
         };
-        for Entry { id, texts } in self.range(Id::MIN, Id::MAX) {
+        for StreamEntry { id, texts } in self.range(Id::MIN, Id::MAX) {
             dump.entries.push((raw(id), texts.len()));
             for text in texts {
                 dump.texts.push(text);

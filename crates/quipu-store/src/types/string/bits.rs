@@ -11,7 +11,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::value::Write;
+use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
 use crate::causal::{Author, Dot, Incarnations, Known, Settled, Sides};
 
@@ -122,27 +122,27 @@ impl Bits {
     }
 
     /// Returns the length of the string on a written value.
-    fn length_on(&self, write: Option<&Write>) -> usize {
+    fn length_on(&self, write: Option<&ScalarWrite>) -> usize {
         let last = self.ones.last().into_iter().chain(self.ends.last()).map(|(at, _)| byte(*at) + 1).max();
         let written = write.map_or(0, |write| write.value.bytes().len());
         self.old.len().max(written).max(last.unwrap_or(0))
     }
 
-    fn has_on(&self, write: Option<&Write>, at: u32) -> bool {
+    fn has_on(&self, write: Option<&ScalarWrite>, at: u32) -> bool {
         let is_written =
-            |write: &Write| has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at));
+            |write: &ScalarWrite| has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at));
         has(&self.old, at)
             || self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).next().is_some()
             || write.is_some_and(is_written)
     }
 
     /// Returns the string on a written value.
-    pub(super) fn on(&self, write: Option<&Write>) -> Cow<'_, [u8]> {
+    pub(super) fn on(&self, write: Option<&ScalarWrite>) -> Cow<'_, [u8]> {
         self.part_on(write, 0..self.length_on(write))
     }
 
     /// Returns some bytes of the string on a written value. They must not go beyond its end.
-    fn part_on(&self, write: Option<&Write>, bytes: Range<usize>) -> Cow<'_, [u8]> {
+    fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
         let Some(first) =
             u32::try_from(8 * bytes.start as u64).ok().filter(|_| write.is_some() || self.recent() > 0)
@@ -225,7 +225,7 @@ impl Bits {
 pub(crate) enum Text<'a> {
     Whole(Cow<'a, [u8]>),
     /// Changed bits on a written value.
-    Changed(&'a Bits, Option<&'a Write>),
+    Changed(&'a Bits, Option<&'a ScalarWrite>),
 }
 
 impl Default for Text<'_> {
@@ -270,7 +270,8 @@ impl Scalar {
         let Some(More { writes, bits: Some(bits), .. }) = self.more.as_deref_mut() else { return };
         bits.settle(settled);
         let is_alone = bits.recent() == 0 && writes.is_empty();
-        let is_old = |write: &mut Write| is_alone && !write.value.is_missing() && settled.has(write.dot);
+        let is_old =
+            |write: &mut ScalarWrite| is_alone && !write.value.is_missing() && settled.has(write.dot);
         if let Some(write) = self.write.take_if(is_old) {
             let string = bits.on(Some(&write)).into_owned();
             mark(&mut bits.marks, write.dot);

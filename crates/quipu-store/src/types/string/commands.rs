@@ -73,7 +73,7 @@ pub(crate) fn strlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 /// Options of `SET` and `GETEX`.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "one for each option")]
-struct Options<'a> {
+struct SetOptions<'a> {
     if_missing: bool,
     if_there: bool,
     answers_old: bool,
@@ -83,7 +83,7 @@ struct Options<'a> {
     time: Option<(&'a [u8], Unit)>,
 }
 
-impl<'a> Options<'a> {
+impl<'a> SetOptions<'a> {
     /// Parses the options of `SET`, or those of `GETEX` if `is_set` is false.
     fn parse(options: Arguments<'a>, is_set: bool) -> Result<Self> {
         let mut parsed = Self::default();
@@ -133,7 +133,7 @@ pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
         set_string(store, key, value);
         return reply(out, OK);
     }
-    let options = Options::parse(&args[2..], true)?;
+    let options = SetOptions::parse(&args[2..], true)?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_sketch(store, key)?.map(Cow::into_owned) } else { None };
@@ -195,7 +195,7 @@ pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 }
 
 pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let options = Options::parse(&args[1..], false)?;
+    let options = SetOptions::parse(&args[1..], false)?;
     let value = string_or_sketch(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {

@@ -48,7 +48,7 @@ use crate::number::Number;
 use crate::ordered;
 pub(crate) use bits::{Bits, Digit, Text, mark};
 pub(crate) use score::{Rule, Written, score_in};
-use value::{CLOCK_BITS, State, Value, Write, clock};
+use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};
 
 /// Approximate size of a write without its value, or of one incarnation's increments, in a snapshot of the store, in bytes.
 const PART: usize = 32;
@@ -56,14 +56,14 @@ const PART: usize = 32;
 /// A written value, or the increments of a counter, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Scalar {
-    write: Option<Write>,
+    write: Option<ScalarWrite>,
     more: Option<Box<More>>,
 }
 
 /// The parts that few scalars have: increments, and writes concurrent with the first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct More {
-    writes: Vec<Write>,
+    writes: Vec<ScalarWrite>,
     #[serde(deserialize_with = "super::small_vec")]
     increments: SmallVec<[Increments; 1]>,
     folded: Vec<Folded>,
@@ -188,7 +188,7 @@ impl Scalar {
     /// Replaces everything that the author had seen with a value.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
-        self.insert(Write { dot: author.dot, at, value: Value::Whole(value.into()) });
+        self.insert(ScalarWrite { dot: author.dot, at, value: Value::Whole(value.into()) });
     }
 
     /// Replaces everything that the author had seen with a patched value: that of the write `base`, or an empty one, with `bytes` from
@@ -214,16 +214,16 @@ impl Scalar {
         let kept =
             if value.is_missing() { self.take_all(|write| is_seen(author, write.dot)) } else { Vec::new() };
         self.clear(author, seen);
-        self.insert(Write { dot: author.dot, at, value });
+        self.insert(ScalarWrite { dot: author.dot, at, value });
         for write in kept.into_iter().filter(|write| !write.value.is_missing()) {
-            self.insert(Write { value: write.value.replaced(), ..write });
+            self.insert(ScalarWrite { value: write.value.replaced(), ..write });
         }
     }
 
     /// Sets the value of a write, if it is missing.
     pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
-            self.insert(Write { value: write.value.stated(value), ..write });
+            self.insert(ScalarWrite { value: write.value.stated(value), ..write });
             self.drop_replaced();
         }
     }
@@ -232,12 +232,12 @@ impl Scalar {
     pub(crate) fn supply(&mut self, dot: Dot, value: Vec<u8>) {
         let mut writes = self.write.iter_mut().chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
         if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
-            write.value = Value::Other(Box::new((State::Patched, value)));
+            write.value = Value::Other(Box::new((ValueState::Patched, value)));
             self.drop_replaced();
         }
     }
 
-    fn insert(&mut self, write: Write) {
+    fn insert(&mut self, write: ScalarWrite) {
         if self.write.is_none() {
             self.write = Some(write);
         } else {
@@ -246,12 +246,12 @@ impl Scalar {
     }
 
     /// Takes a write out.
-    fn take(&mut self, dot: Dot) -> Option<Write> {
+    fn take(&mut self, dot: Dot) -> Option<ScalarWrite> {
         self.take_all(|write| write.dot == dot).pop()
     }
 
-    fn take_all(&mut self, is_wanted: impl Fn(&Write) -> bool) -> Vec<Write> {
-        let mut taken: Vec<Write> = self.write.take_if(|write| is_wanted(write)).into_iter().collect();
+    fn take_all(&mut self, is_wanted: impl Fn(&ScalarWrite) -> bool) -> Vec<ScalarWrite> {
+        let mut taken: Vec<ScalarWrite> = self.write.take_if(|write| is_wanted(write)).into_iter().collect();
         if let Some(more) = &mut self.more {
             taken.extend(more.writes.extract_if(.., |write| is_wanted(write)));
             self.write = self.write.take().or_else(|| more.writes.pop());
@@ -389,22 +389,22 @@ impl Scalar {
         self.more.as_ref().map_or(&[], |more| &more.folded)
     }
 
-    fn writes(&self) -> impl Iterator<Item = &Write> {
+    fn writes(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.write.iter().chain(self.more.iter().flat_map(|more| &more.writes))
     }
 
     /// Returns the writes whose value this store has.
-    fn present(&self) -> impl Iterator<Item = &Write> {
+    fn present(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.writes().filter(|write| !write.value.is_missing())
     }
 
     /// Returns the written value, if there is nothing else. Most strings are like that.
     #[inline]
-    fn only_write(&self) -> Option<&Write> {
+    fn only_write(&self) -> Option<&ScalarWrite> {
         if self.more.is_none() { self.write.as_ref().filter(|write| !write.value.is_missing()) } else { None }
     }
 
-    fn latest(&self, incarnations: &Incarnations) -> Option<&Write> {
+    fn latest(&self, incarnations: &Incarnations) -> Option<&ScalarWrite> {
         self.present().max_by_key(|write| write.rank(incarnations))
     }
 
@@ -421,7 +421,7 @@ impl Scalar {
 
     /// Returns the writes with a value that no frame has.
     pub(crate) fn patched(&self) -> impl Iterator<Item = (Dot, &[u8])> {
-        let patched = self.writes().filter(|write| write.value.state() == Some(State::Patched));
+        let patched = self.writes().filter(|write| write.value.state() == Some(ValueState::Patched));
         patched.map(|write| (write.dot, write.value.bytes()))
     }
 
@@ -493,7 +493,7 @@ impl Scalar {
     }
 
     /// Returns the value that readers see if `latest` is the latest write.
-    fn shown_on<'a>(&'a self, latest: Option<&'a Write>) -> Shown<'a> {
+    fn shown_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Shown<'a> {
         let string = match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
             Some(bits) => match bits.on(latest) {
                 Cow::Borrowed(bytes) => Shown::Bytes(bytes),
@@ -526,7 +526,7 @@ impl Scalar {
 
     /// Returns the first written value, if some frame has the whole of it.
     #[inline]
-    pub(crate) fn whole_mut(&mut self) -> Option<&mut Write> {
+    pub(crate) fn whole_mut(&mut self) -> Option<&mut ScalarWrite> {
         self.write.as_mut().filter(|write| write.value.state().is_none())
     }
 
@@ -580,8 +580,8 @@ impl Scalar {
     }
 }
 
-fn is_replaced(write: &Write) -> bool {
-    write.value.state() == Some(State::Replaced)
+fn is_replaced(write: &ScalarWrite) -> bool {
+    write.value.state() == Some(ValueState::Replaced)
 }
 
 /// Returns true if the author of a change had seen another one. A snapshot may have a later write of the same incarnation, and then also

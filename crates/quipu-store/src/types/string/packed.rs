@@ -10,11 +10,11 @@
 //! Concurrent values have no encoding. Few fields have them, and not for long. The usual changes are applied without decoding
 //! the field.
 
-use super::value::{Value, Write};
+use super::value::{ScalarWrite, Value};
 use super::{Folded, Increments, More, Scalar, Shown, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Block;
-use crate::collections::block::{BYTES, ENTRIES, Entry, Origin, Packed};
+use crate::collections::block::{BYTES, BlockEntry, ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
 use crate::varint::{folded, take, unfolded, write};
@@ -68,7 +68,7 @@ impl Packed for Scalar {
         });
         let write = (form != 2).then(|| {
             let (dot, at) = take_change(form, origin, &mut bytes);
-            Write { dot, at, value: Value::Whole(bytes.into()) }
+            ScalarWrite { dot, at, value: Value::Whole(bytes.into()) }
         });
         Self { write, more }
     }
@@ -137,7 +137,7 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
 
 /// Returns the field of a hash as readers see it.
 #[inline]
-pub(crate) fn shown<'a>(entry: &Entry<'a>) -> Shown<'a> {
+pub(crate) fn shown<'a>(entry: &BlockEntry<'a>) -> Shown<'a> {
     match decode(entry.form, entry.value) {
         (Some(bytes), None) => Shown::Bytes(bytes),
         (Some(bytes), Some(sum)) => match Number::parse(bytes) {
@@ -266,7 +266,7 @@ fn renew(block: &mut Block<Scalar>, change: &Origin) {
     let origin = block.origin();
     let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
     let first = block.entries().next().filter(|first| first.form == 1 && first.place.end < block.size());
-    let is_written = |mut first: Entry<'_>| {
+    let is_written = |mut first: BlockEntry<'_>| {
         let (dot, time) = take_change(1, &origin, &mut first.value);
         is_same(dot, time)
     };

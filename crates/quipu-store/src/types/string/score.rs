@@ -5,7 +5,7 @@ use smallvec::SmallVec;
 
 use super::Scalar;
 use super::packed::decode;
-use super::value::{Value, Write};
+use super::value::{ScalarWrite, Value};
 use crate::causal::Dot;
 use crate::number::Number;
 use crate::ordered;
@@ -67,7 +67,7 @@ impl Scalar {
     /// Creates a scalar with one written score.
     pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
         Self {
-            write: Some(Write { dot, at, value: Value::Whole(written.to_bytes()[..].into()) }),
+            write: Some(ScalarWrite { dot, at, value: Value::Whole(written.to_bytes()[..].into()) }),
             more: None,
         }
     }

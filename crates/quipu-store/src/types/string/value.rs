@@ -26,7 +26,7 @@ const SPARE: usize = 8;
 
 /// One written value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Write {
+pub(crate) struct ScalarWrite {
     pub(crate) dot: Dot,
     /// Wall-clock time of the author in milliseconds, and above its [bits](CLOCK_BITS) the epoch of a home. Decides between
     /// concurrent writes.
@@ -36,7 +36,7 @@ pub(crate) struct Write {
 
 /// The encoded form of a write.
 #[derive(Serialize, Deserialize)]
-struct Encoded<B> {
+struct EncodedWrite<B> {
     dot: Dot,
     at: u64,
     value: B,
@@ -45,23 +45,23 @@ struct Encoded<B> {
 /// The number of low bits of the encoded time. Format 5 has the state of the value above them.
 const TIME_BITS: u32 = 62;
 
-impl Serialize for Write {
+impl Serialize for ScalarWrite {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let state = self.value.state().map_or(0, |state| state as u64) << TIME_BITS;
         let value = Bytes::new(self.value.bytes());
-        Encoded { dot: self.dot, at: self.at | state, value }.serialize(serializer)
+        EncodedWrite { dot: self.dot, at: self.at | state, value }.serialize(serializer)
     }
 }
 
-impl<'de> Deserialize<'de> for Write {
+impl<'de> Deserialize<'de> for ScalarWrite {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Encoded::<ByteBuf> { dot, at, value } = Encoded::deserialize(deserializer)?;
+        let EncodedWrite::<ByteBuf> { dot, at, value } = EncodedWrite::deserialize(deserializer)?;
         let other = |state| Value::Other(Box::new((state, value.to_vec())));
         let value = match at >> TIME_BITS {
             0 => Value::Whole(value.into_vec().into()),
-            1 => other(State::Patched),
-            2 => other(State::Missing),
-            _ => other(State::Replaced),
+            1 => other(ValueState::Patched),
+            2 => other(ValueState::Missing),
+            _ => other(ValueState::Replaced),
         };
         Ok(Self { dot, at: at & ((1 << TIME_BITS) - 1), value })
     }
@@ -72,12 +72,12 @@ impl<'de> Deserialize<'de> for Write {
 pub(crate) enum Value {
     /// Some frame has the whole value.
     Whole(Box<[u8]>),
-    Other(Box<(State, Vec<u8>)>),
+    Other(Box<(ValueState, Vec<u8>)>),
 }
 
 /// The reason for which a value is not whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum ValueState {
     /// The frames have only patches of an earlier value.
     Patched = 1,
     /// This store could not apply the patch, because a concurrent change had replaced what the patch was made on.
@@ -88,11 +88,11 @@ pub(crate) enum State {
 
 impl Value {
     pub(crate) fn missing() -> Self {
-        Self::Other(Box::new((State::Missing, Vec::new())))
+        Self::Other(Box::new((ValueState::Missing, Vec::new())))
     }
 
     #[inline]
-    pub(crate) fn state(&self) -> Option<State> {
+    pub(crate) fn state(&self) -> Option<ValueState> {
         match self {
             Self::Whole(_) => None,
             Self::Other(other) => Some(other.0),
@@ -102,7 +102,7 @@ impl Value {
     /// Returns true if the store lacks the value.
     #[inline]
     pub(crate) fn is_missing(&self) -> bool {
-        self.state() == Some(State::Missing)
+        self.state() == Some(ValueState::Missing)
     }
 
     #[inline]
@@ -147,25 +147,25 @@ impl Value {
             value.resize(length, 0);
             value[from..end].copy_from_slice(bytes);
         }
-        Self::Other(Box::new((State::Patched, value)))
+        Self::Other(Box::new((ValueState::Patched, value)))
     }
 
     /// Notes that a frame has the whole value.
     pub(crate) fn stated(self, whole: &[u8]) -> Self {
         match self.state() {
-            Some(State::Missing) => Self::Whole(whole.into()),
-            Some(State::Patched) => Self::Whole(self.into_vec().into()),
-            Some(State::Replaced) | None => self,
+            Some(ValueState::Missing) => Self::Whole(whole.into()),
+            Some(ValueState::Patched) => Self::Whole(self.into_vec().into()),
+            Some(ValueState::Replaced) | None => self,
         }
     }
 
     /// Notes that a missing value replaces this one.
     pub(crate) fn replaced(self) -> Self {
-        Self::Other(Box::new((State::Replaced, self.into_vec())))
+        Self::Other(Box::new((ValueState::Replaced, self.into_vec())))
     }
 }
 
-impl Write {
+impl ScalarWrite {
     /// Orders concurrent writes by time, and then by author, so that all sites agree.
     pub(crate) fn rank(&self, incarnations: &Incarnations) -> (u64, ReplicaId) {
         (self.at, incarnations.id(self.dot.incarnation()))

@@ -46,7 +46,7 @@ pub(crate) fn keep_scores(
 /// The options of `ZADD`.
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
-struct Options {
+struct ZaddOptions {
     only_new: bool,
     only_known: bool,
     greater: bool,
@@ -55,7 +55,7 @@ struct Options {
     increments: bool,
 }
 
-impl Options {
+impl ZaddOptions {
     /// Parses the options. Returns them and the number of arguments.
     fn parse(args: &[&[u8]]) -> (Self, usize) {
         let mut options = Self::default();
@@ -112,7 +112,7 @@ impl Options {
 }
 
 pub(crate) fn zadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let (options, count) = Options::parse(&args[1..]);
+    let (options, count) = ZaddOptions::parse(&args[1..]);
     let (pairs, rest) = args[1 + count..].as_chunks::<2>();
     if pairs.is_empty() || !rest.is_empty() {
         return Err(Failure::SYNTAX);
@@ -130,7 +130,12 @@ pub(crate) fn zadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// Writes scores, and returns how many members are new and how many have another score.
-fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options) -> Result<(usize, usize)> {
+fn add(
+    store: &mut Store,
+    key: &[u8],
+    scores: &[(&[u8], f64)],
+    options: &ZaddOptions,
+) -> Result<(usize, usize)> {
     let set = store.part::<SortedSet>(key)?;
     let (mut added, mut changed) = (0, 0);
     // The members that this command names several times.
@@ -156,7 +161,7 @@ fn add(store: &mut Store, key: &[u8], scores: &[(&[u8], f64)], options: &Options
 
 pub(crate) fn zincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let by = float(args[1]).ok_or(Failure::NOT_FLOAT)?;
-    let options = Options { increments: true, ..Options::default() };
+    let options = ZaddOptions { increments: true, ..ZaddOptions::default() };
     increment(store, args[0], (args[2], by), &options, out)
 }
 
@@ -165,7 +170,7 @@ fn increment(
     store: &mut Store,
     key: &[u8],
     (member, by): (&[u8], f64),
-    options: &Options,
+    options: &ZaddOptions,
     out: &mut dyn Output,
 ) -> Result {
     let known = store.part::<SortedSet>(key)?.and_then(|set| set.score(member));

@@ -16,7 +16,7 @@ use crate::types::string::{Rule, Scalar, Written, is_seen};
 
 #[derive(Clone)]
 pub(crate) struct Many {
-    table: Table<Entry>,
+    table: Table<ScoreEntry>,
     /// The content of members that have no compact form, by cell.
     others: BTreeMap<u32, Scalar>,
     /// The cells of the members that have a score, by score and name.
@@ -27,9 +27,9 @@ pub(crate) struct Many {
 
 /// A member in 21 bytes.
 #[derive(Clone, Copy)]
-pub(crate) enum Entry {
+pub(crate) enum ScoreEntry {
     /// One written score, and the change that wrote it.
-    Written(Rule, Origin, [u8; 8]),
+    Written(Rule, Stamp, [u8; 8]),
     /// The increments of one incarnation.
     Increments(Packed),
     /// The score of a member whose content is elsewhere, if it has one.
@@ -38,12 +38,12 @@ pub(crate) enum Entry {
 
 /// A change and its time. The incarnation has 14 bits, the number 40, and the time 42, which is enough until the year 2109.
 #[derive(Clone, Copy)]
-pub(crate) struct Origin([u8; 12]);
+pub(crate) struct Stamp([u8; 12]);
 
 const NUMBER: u32 = 40;
 const TIME: u32 = 42;
 
-impl Origin {
+impl Stamp {
     /// Returns `None` if a part does not fit.
     fn new(dot: Dot, time: u64) -> Option<Self> {
         let incarnation = u128::from(dot.incarnation()) << (NUMBER + TIME);
@@ -67,7 +67,7 @@ impl Origin {
     }
 }
 
-impl Entry {
+impl ScoreEntry {
     /// Returns the compact form of a member's content, if it has one.
     fn of(scalar: &Scalar) -> Self {
         let written = scalar.one_score().and_then(|(dot, at, written)| Self::of_score(dot, at, written));
@@ -78,14 +78,14 @@ impl Entry {
 
     /// Returns the compact form of one written score, if it has one.
     fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
-        Some(Self::Written(rule, Origin::new(dot, at)?, score.to_le_bytes()))
+        Some(Self::Written(rule, Stamp::new(dot, at)?, score.to_le_bytes()))
     }
 
     /// Returns the content of a member that has a compact form.
     fn to_scalar(self) -> Option<Scalar> {
         match self {
-            Self::Written(rule, origin, score) => {
-                let (dot, at) = origin.parts();
+            Self::Written(rule, stamp, score) => {
+                let (dot, at) = stamp.parts();
                 Some(Scalar::of_score(dot, at, Written { rule, score: f64::from_le_bytes(score) }))
             }
             Self::Increments(increments) => Some(Scalar::of_tallies(&[increments])),
@@ -108,7 +108,7 @@ impl Entry {
 /// Reading.
 impl Many {
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
-        self.table.get(member).and_then(Entry::score)
+        self.table.get(member).and_then(ScoreEntry::score)
     }
 
     /// Returns the number of members for which `is_before` is true. They must come before all others.
@@ -136,19 +136,19 @@ impl Many {
     pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         let cell = if self.incremented > 0 { self.table.find(member)? } else { return None };
         let (name, entry) = self.table.at(cell)?;
-        if matches!(entry, Entry::Written(..)) { None } else { Some((name, self.scalar_at(cell)?)) }
+        if matches!(entry, ScoreEntry::Written(..)) { None } else { Some((name, self.scalar_at(cell)?)) }
     }
 
     /// Returns true if a member has no compact form.
     pub(super) fn is_other(&self, member: &[u8]) -> bool {
-        self.table.get(member).is_some_and(|entry| matches!(entry, Entry::Other(_)))
+        self.table.get(member).is_some_and(|entry| matches!(entry, ScoreEntry::Other(_)))
     }
 }
 
 /// Changes.
 impl Many {
     /// Replaces an entry, and moves the member to its place in the order.
-    fn set(&mut self, cell: u32, new: Entry) {
+    fn set(&mut self, cell: u32, new: ScoreEntry) {
         let Some((name, entry)) = self.table.at(cell) else { return };
         let (old_score, new_score) = (entry.score(), new.score());
         if old_score != new_score {
@@ -168,13 +168,13 @@ impl Many {
 
     /// Writes a score. Most often it replaces one that the author had seen, or there is none.
     pub(super) fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) {
-        let cell = self.table.find_or_insert(member, || Entry::Other(None));
+        let cell = self.table.find_or_insert(member, || ScoreEntry::Other(None));
         let is_simple = match self.table.at(cell) {
-            Some((_, Entry::Written(_, origin, _))) => is_seen(author, origin.dot()),
-            Some((_, Entry::Other(None))) => !self.others.contains_key(&cell),
+            Some((_, ScoreEntry::Written(_, stamp, _))) => is_seen(author, stamp.dot()),
+            Some((_, ScoreEntry::Other(None))) => !self.others.contains_key(&cell),
             _ => false,
         };
-        match Entry::of_score(author.dot, time, written).filter(|_| is_simple) {
+        match ScoreEntry::of_score(author.dot, time, written).filter(|_| is_simple) {
             Some(entry) => self.set(cell, entry),
             None => self.change_at(cell, |scalar| scalar.write(author, time, &written.to_bytes(), &[])),
         }
@@ -193,9 +193,9 @@ impl Many {
 }
 
 impl ScalarTable for Many {
-    type Entry = Entry;
+    type Entry = ScoreEntry;
 
-    fn table(&self) -> &Table<Entry> {
+    fn table(&self) -> &Table<ScoreEntry> {
         &self.table
     }
 
@@ -216,10 +216,10 @@ impl ScalarTable for Many {
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        let has = |entry: &Entry| match entry {
-            Entry::Written(_, origin, _) => test(origin.dot()),
-            Entry::Increments(increments) => test(increments.last()),
-            Entry::Other(_) => false,
+        let has = |entry: &ScoreEntry| match entry {
+            ScoreEntry::Written(_, stamp, _) => test(stamp.dot()),
+            ScoreEntry::Increments(increments) => test(increments.last()),
+            ScoreEntry::Other(_) => false,
         };
         self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
     }
@@ -230,7 +230,7 @@ impl ScalarTable for Many {
     }
 
     fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
-        let cell = self.table.find_or_insert(member, || Entry::Other(None));
+        let cell = self.table.find_or_insert(member, || ScoreEntry::Other(None));
         self.change_at(cell, change);
     }
 
@@ -241,11 +241,11 @@ impl ScalarTable for Many {
         change(&mut scalar);
         self.incremented =
             self.incremented + usize::from(scalar.has_increments()) - usize::from(had_increments);
-        let entry = Entry::of(&scalar);
+        let entry = ScoreEntry::of(&scalar);
         self.set(cell, entry);
         if scalar.is_empty() {
             self.table.remove(cell);
-        } else if matches!(entry, Entry::Other(_)) {
+        } else if matches!(entry, ScoreEntry::Other(_)) {
             self.others.insert(cell, scalar);
         }
     }
@@ -265,12 +265,12 @@ mod tests {
         let written = Written { rule: Rule::Greater, score: -0.1 };
         for (incarnation, number, time) in [(0, 1, 0), ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1)] {
             let dot = Dot::new(incarnation, number);
-            let scalar = Entry::of_score(dot, time, written).and_then(Entry::to_scalar).unwrap();
+            let scalar = ScoreEntry::of_score(dot, time, written).and_then(ScoreEntry::to_scalar).unwrap();
             assert_eq!(scalar.one_score(), Some((dot, time, written)));
         }
         for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)] {
-            assert!(Entry::of_score(Dot::new(incarnation, number), time, written).is_none());
+            assert!(ScoreEntry::of_score(Dot::new(incarnation, number), time, written).is_none());
         }
-        assert_eq!(size_of::<Entry>(), 21);
+        assert_eq!(size_of::<ScoreEntry>(), 21);
     }
 }

@@ -31,14 +31,14 @@ const AHEAD: u64 = 600_000;
 const BUCKETS: u64 = 60;
 
 /// The options of the commands.
-struct Options {
+struct WindowOptions {
     /// The time of the event, in milliseconds.
     at: u64,
     /// The length of the window, in seconds.
     seconds: i64,
 }
 
-impl Options {
+impl WindowOptions {
     fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
         let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::MISUSE) };
         let (mut at, mut seconds) = (now, window.seconds);
@@ -93,7 +93,7 @@ fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let by = integer(args[1])?;
     let now = store.now();
     let window = Window::read(store, key)?;
-    let options = Options::parse(&args[2..], now, &window)?;
+    let options = WindowOptions::parse(&args[2..], now, &window)?;
     let sum = window.sum(now.saturating_sub(options.length()));
     // An event that comes too late belongs to no window.
     if options.at + options.length() <= now {
@@ -115,7 +115,7 @@ fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
 }
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
-fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &Options) {
+fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, options: &WindowOptions) {
     let time = options.length() + options.width();
     let now = store.now();
     for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
@@ -131,7 +131,7 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 fn count(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let window = Window::read(store, args[0])?;
     let now = store.now();
-    let options = Options::parse(&args[1..], now, &window)?;
+    let options = WindowOptions::parse(&args[1..], now, &window)?;
     reply(out, window.sum(now.saturating_sub(options.length())))
 }
 

@@ -66,7 +66,7 @@ fn least_idle(text: &[u8], command: &str) -> Result<u64> {
 
 /// The options of `XCLAIM`.
 #[derive(Default)]
-struct Options {
+struct XclaimOptions {
     time: Option<i64>,
     count: Option<u64>,
     forces: bool,
@@ -74,7 +74,7 @@ struct Options {
     last: Id,
 }
 
-impl Options {
+impl XclaimOptions {
     fn parse(args: Arguments<'_>, now: i64) -> Result<Self> {
         let number = |text, option: &str| {
             integer(text).map_err(|_| format!("ERR Invalid {option} option argument for XCLAIM"))
@@ -107,7 +107,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     let idle = least_idle(idle, "XCLAIM")?;
     let now = store.now();
     let ids: Vec<Id> = rest.iter().map_while(|text| id(text, 0).ok()).collect();
-    let options = Options::parse(&rest[ids.len()..], now.cast_signed())?;
+    let options = XclaimOptions::parse(&rest[ids.len()..], now.cast_signed())?;
     let mut claimed = Claimed::default();
     for id in ids {
         let pending = group.pending.at(id);

@@ -198,7 +198,7 @@ fn begin(
 
 /// The entries of a stream for a consumer.
 #[derive(Clone, Copy)]
-enum Found {
+enum ReadKind {
     /// New ones.
     New,
     /// Those after an id that it has and has not acknowledged.
@@ -215,7 +215,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
         if *after == b">" {
             if stream.undelivered(group).next().is_some() {
-                found.push((*key, Found::New));
+                found.push((*key, ReadKind::New));
             }
             continue;
         }
@@ -224,7 +224,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
                 "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
             ));
         }
-        found.push((*key, Found::Known(id(after, 0)?)));
+        found.push((*key, ReadKind::Known(id(after, 0)?)));
     }
     if found.is_empty() {
         return reply(out, NullArray);
@@ -246,20 +246,20 @@ fn hand_out(
     store: &mut Store,
     key: &[u8],
     (name, consumer): (&[u8], &[u8]),
-    (found, max): (Found, usize),
+    (found, max): (ReadKind, usize),
     keeps: bool,
     out: &mut dyn Output,
 ) -> Result {
     let (stream, group) = find_group(store, key, name, "")?;
     let (entries, progress) = match found {
-        Found::New => {
+        ReadKind::New => {
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
             write_delivered(stream, &new, out);
             let progress = progress_with(store, stream, group, &new);
             let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
             (entries, Some(progress))
         }
-        Found::Known(after) => {
+        ReadKind::Known(after) => {
             let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
             let known: Vec<_> = known.take(max).map(|pending| (pending.id, pending.count)).collect();
             write_delivered(stream, &known, out);

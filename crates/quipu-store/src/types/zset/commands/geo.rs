@@ -1,4 +1,4 @@
-//! Places on Earth: members of sorted sets whose scores stand for [cells](area) of a map.
+//! Points on Earth: members of sorted sets whose scores stand for [cells](area) of a map.
 
 mod area;
 
@@ -6,20 +6,20 @@ use super::{keep_scores, zadd};
 use crate::protocol::{Arguments, Failure, Output, Result, ToReply, choice, float, is, saturating};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
-use area::{Place, Shape};
+use area::{Point, Shape};
 
-fn parse_place(longitude: &[u8], latitude: &[u8]) -> Result<Place> {
+fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point> {
     let parse = |text| float(text).ok_or(Failure::NOT_FLOAT);
     let [longitude, latitude] = [parse(longitude)?, parse(latitude)?];
-    let place = Place([longitude, latitude]);
-    if !place.is_on_map() {
+    let point = Point([longitude, latitude]);
+    if !point.is_on_map() {
         let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
         return Err(Failure::from(text));
     }
-    Ok(place)
+    Ok(point)
 }
 
-fn write_place(Place(parts): Place, out: &mut dyn Output) {
+fn write_point(Point(parts): Point, out: &mut dyn Output) {
     out.array(2);
     for part in parts {
         let text = format!("{part:.17}");
@@ -38,7 +38,7 @@ pub(crate) fn geoadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
         return Err(Failure::SYNTAX);
     }
     let scores = places.iter().map(|[longitude, latitude, _]| {
-        parse_place(longitude, latitude).map(|place| place.score().to_string())
+        parse_point(longitude, latitude).map(|point| point.score().to_string())
     });
     let scores = scores.collect::<Result<Vec<String>>>()?;
     let mut args = options.to_vec();
@@ -46,16 +46,16 @@ pub(crate) fn geoadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     zadd(store, &args, out)
 }
 
-fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Place> {
-    set?.score(member).map(Place::of_score)
+fn point_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Point> {
+    set?.score(member).map(Point::of_score)
 }
 
 pub(crate) fn geopos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
-        match place_of(set, member) {
-            Some(place) => write_place(place, out),
+        match point_of(set, member) {
+            Some(point) => write_point(point, out),
             None => out.null_array(),
         }
     }
@@ -66,7 +66,7 @@ pub(crate) fn geohash(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
-        place_of(set, member).map(|place| place.name().to_vec()).write_to(out);
+        point_of(set, member).map(|point| point.name().to_vec()).write_to(out);
     }
     Ok(())
 }
@@ -91,7 +91,7 @@ pub(crate) fn geodist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
         _ => return Err(Failure::SYNTAX),
     };
     let set = store.part::<SortedSet>(args[0])?;
-    match (place_of(set, args[1]), place_of(set, args[2])) {
+    match (point_of(set, args[1]), point_of(set, args[2])) {
         (Some(one), Some(other)) => write_distance(one.distance(other) / unit, out),
         _ => out.null(),
     }
@@ -116,14 +116,14 @@ pub(crate) enum Form {
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 struct Search<'a, 'b> {
     set: Option<&'a SortedSet>,
-    centre: Option<Place>,
+    centre: Option<Point>,
     by_member: bool,
     shape: Option<Shape>,
     /// The unit of distances, in metres.
     unit: f64,
     with_distance: bool,
     with_hash: bool,
-    with_place: bool,
+    with_point: bool,
     /// True for the furthest first, if there is an order.
     order: Option<bool>,
     count: Option<usize>,
@@ -134,10 +134,10 @@ struct Search<'a, 'b> {
 }
 
 /// A found member.
-struct Found<'a> {
+struct GeoMatch<'a> {
     member: &'a [u8],
     score: f64,
-    place: Place,
+    point: Point,
     /// In metres.
     distance: f64,
 }
@@ -189,15 +189,15 @@ impl<'a, 'b> Search<'a, 'b> {
         };
         Ok(match (rest, self.shape) {
             ([member, ..], _) if is(option, "frommember") && (self.by_member || self.centre.is_none()) => {
-                // Nothing is found in a missing set, so any place will do there.
-                let place =
-                    if self.set.is_some() { place_of(self.set, member) } else { Some(Place([0.0; 2])) };
-                self.centre = Some(place.ok_or(Failure::new("ERR could not decode requested zset member"))?);
+                // Nothing is found in a missing set, so any point will do there.
+                let point =
+                    if self.set.is_some() { point_of(self.set, member) } else { Some(Point([0.0; 2])) };
+                self.centre = Some(point.ok_or(Failure::new("ERR could not decode requested zset member"))?);
                 self.by_member = true;
                 1
             }
             ([longitude, latitude, ..], _) if is(option, "fromlonlat") && !self.by_member => {
-                self.centre = Some(parse_place(longitude, latitude)?);
+                self.centre = Some(parse_point(longitude, latitude)?);
                 2
             }
             ([radius, arg, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
@@ -227,7 +227,7 @@ impl<'a, 'b> Search<'a, 'b> {
         match () {
             () if is(option, "withdist") => self.with_distance = true,
             () if is(option, "withhash") => self.with_hash = true,
-            () if is(option, "withcoord") => self.with_place = true,
+            () if is(option, "withcoord") => self.with_point = true,
             () if is(option, "any") => self.is_any = true,
             () if is(option, "asc") => self.order = Some(false),
             () if is(option, "desc") => self.order = Some(true),
@@ -244,7 +244,7 @@ impl<'a, 'b> Search<'a, 'b> {
     /// Fails if options are missing or contradict each other. `name` is that of a command whose options say everything.
     fn check(&self, name: Option<&str>) -> Result {
         let fail = |text: String| Err(format!("ERR {text}").into());
-        if self.target.is_some() && (self.with_distance || self.with_hash || self.with_place) {
+        if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {
             let name = name.unwrap_or("STORE option in GEORADIUS");
             return fail(format!("{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"));
         }
@@ -264,7 +264,7 @@ impl<'a, 'b> Search<'a, 'b> {
     }
 
     /// Returns the found members.
-    fn run(&self) -> Vec<Found<'a>> {
+    fn run(&self) -> Vec<GeoMatch<'a>> {
         let (Some(set), Some(centre), Some(shape)) = (self.set, self.centre, self.shape) else {
             return Vec::new();
         };
@@ -272,8 +272,8 @@ impl<'a, 'b> Search<'a, 'b> {
             set.range(set.count(|_, score| score < from)..set.count(|_, score| score < until))
         });
         let found = members.filter_map(|(member, score)| {
-            let place = Place::of_score(score);
-            Some(Found { member, score, place, distance: shape.distance(centre, place)? })
+            let point = Point::of_score(score);
+            Some(GeoMatch { member, score, point, distance: shape.distance(centre, point)? })
         });
         let max = self.count.unwrap_or(usize::MAX);
         let mut found: Vec<_> = found.take(if self.is_any { max } else { usize::MAX }).collect();
@@ -291,7 +291,7 @@ impl<'a, 'b> Search<'a, 'b> {
 
     fn write(&self, out: &mut dyn Output) {
         let found = self.run();
-        let parts = [self.with_distance, self.with_hash, self.with_place];
+        let parts = [self.with_distance, self.with_hash, self.with_point];
         let parts = parts.into_iter().filter(|part| *part).count();
         out.array(found.len());
         for one in &found {
@@ -306,8 +306,8 @@ impl<'a, 'b> Search<'a, 'b> {
                 #[expect(clippy::cast_possible_truncation, reason = "a place has 52 bits")]
                 out.integer(one.score as i64);
             }
-            if self.with_place {
-                write_place(one.place, out);
+            if self.with_point {
+                write_point(one.point, out);
             }
         }
     }

@@ -67,7 +67,7 @@ impl<'a> Source<'a> {
 }
 
 /// The options of `ZUNION`, `ZINTER`, `ZDIFF` and their relatives.
-struct Options {
+struct UnionOptions {
     weights: Vec<f64>,
     combine: fn(f64, f64) -> f64,
     with_scores: bool,
@@ -82,7 +82,7 @@ enum Purpose {
     Count,
 }
 
-impl Options {
+impl UnionOptions {
     /// Parses the arguments after `keys` keys.
     fn parse(args: Arguments<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
         let mut parsed = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
@@ -127,7 +127,7 @@ fn combine<'a>(
     args: &[&[u8]],
     operation: Operation,
     purpose: Purpose,
-) -> Result<(Combined<'a>, Options)> {
+) -> Result<(Combined<'a>, UnionOptions)> {
     let count = integer(args[0])?;
     if count < 1 {
         return Err(format!("ERR at least 1 input key is needed for '{command}' command").into());
@@ -135,7 +135,7 @@ fn combine<'a>(
     let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
     let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
-    let options = Options::parse(rest, keys.len(), operation, purpose)?;
+    let options = UnionOptions::parse(rest, keys.len(), operation, purpose)?;
     let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
     if operation != Operation::Difference {
         // The smallest first, as in Redis: the order of additions can change the last digit.

@@ -1,7 +1,7 @@
-//! Places on Earth, and areas around them.
+//! Points on Earth, and areas around them.
 //!
-//! A grid divides the map. The score of a place is the number of its cell in the finest grid: the bits of the column and the row,
-//! alternating. So the places in a cell of a coarser grid have consecutive scores.
+//! A grid divides the map. The score of a point is the number of its cell in the finest grid: the bits of the column and the row,
+//! alternating. So the points in a cell of a coarser grid have consecutive scores.
 
 #![expect(
     clippy::cast_possible_truncation,
@@ -34,9 +34,9 @@ const AROUND: [[i64; 2]; 9] = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1],
 
 /// A longitude and a latitude, in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Place(pub(crate) [f64; 2]);
+pub(crate) struct Point(pub(crate) [f64; 2]);
 
-impl Place {
+impl Point {
     pub(crate) fn is_on_map(self) -> bool {
         self.0.iter().zip(MAX_COORDINATES).all(|(part, max)| part.abs() <= max)
     }
@@ -58,7 +58,7 @@ impl Place {
         self.cell(MAX_COORDINATES) as f64
     }
 
-    /// Returns the usual short name of the place. It has the bits of a cell, but in a map that ends at the poles.
+    /// Returns the usual short name of the point. It has the bits of a cell, but in a map that ends at the poles.
     pub(crate) fn name(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
         let letter = |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
@@ -66,7 +66,7 @@ impl Place {
         std::array::from_fn(|at| if at < 10 { letter(at) } else { b'0' })
     }
 
-    /// Returns the number of the place's cell in the finest grid of a map with these limits.
+    /// Returns the number of the point's cell in the finest grid of a map with these limits.
     fn cell(self, max: [f64; 2]) -> u64 {
         let part = |at: usize| ((self.0[at] + max[at]) / (2.0 * max[at]) * f64::from(1 << BITS)) as u64;
         number([part(0), part(1)])
@@ -74,7 +74,7 @@ impl Place {
 
     /// Returns the distance in metres along a great circle.
     pub(crate) fn distance(self, other: Self) -> f64 {
-        let [one, other] = [self, other].map(|place| place.0.map(|part| part * DEGREE));
+        let [one, other] = [self, other].map(|point| point.0.map(|part| part * DEGREE));
         let half = |at: usize| sin((other[at] - one[at]) / 2.0);
         let longitude = half(0);
         if longitude == 0.0 {
@@ -103,23 +103,23 @@ pub(crate) enum Shape {
 }
 
 impl Shape {
-    /// Returns the distance from the centre to a place in the area.
-    pub(crate) fn distance(self, centre: Place, place: Place) -> Option<f64> {
-        let ([longitude, latitude], [_, own]) = (centre.0, place.0);
+    /// Returns the distance from the centre to a point in the area.
+    pub(crate) fn distance(self, centre: Point, point: Point) -> Option<f64> {
+        let ([longitude, latitude], [_, own]) = (centre.0, point.0);
         let is_inside = match self {
-            Self::Circle { radius } => centre.distance(place) <= radius,
+            Self::Circle { radius } => centre.distance(point) <= radius,
             Self::Box { width, height } => {
                 RADIUS * (latitude * DEGREE - own * DEGREE).abs() <= height / 2.0
-                    && place.distance(Place([longitude, own])) <= width / 2.0
+                    && point.distance(Point([longitude, own])) <= width / 2.0
             }
         };
-        is_inside.then(|| centre.distance(place))
+        is_inside.then(|| centre.distance(point))
     }
 
     /// Returns the ranges of scores in which the area is: those of a cell that is about as large, and of its neighbours.
     ///
     /// Their order is that of Redis, because `ANY` takes the first members.
-    pub(crate) fn scores(self, centre: Place) -> Vec<[f64; 2]> {
+    pub(crate) fn scores(self, centre: Point) -> Vec<[f64; 2]> {
         let reach = self.reach(centre.0[1]);
         let mut grid = Grid::new(self.bits(centre.0[1]), centre);
         // Redis also takes larger cells if this one is at the end of the map.
@@ -177,12 +177,12 @@ struct Grid {
 }
 
 impl Grid {
-    fn new(bits: u32, centre: Place) -> Self {
+    fn new(bits: u32, centre: Point) -> Self {
         let size = MAX_COORDINATES.map(|max| 2.0 * max / f64::from(1 << bits));
-        let place: [f64; 2] = std::array::from_fn(|at| centre.0[at] + MAX_COORDINATES[at]);
-        let cell = std::array::from_fn(|at| ((place[at] / size[at]) as i64).min((1 << bits) - 1));
+        let point: [f64; 2] = std::array::from_fn(|at| centre.0[at] + MAX_COORDINATES[at]);
+        let cell = std::array::from_fn(|at| ((point[at] / size[at]) as i64).min((1 << bits) - 1));
         let edges = std::array::from_fn(|at| {
-            let before = place[at] - cell[at] as f64 * size[at];
+            let before = point[at] - cell[at] as f64 * size[at];
             [before, size[at] - before]
         });
         Self { bits, cell, size, edges }
