@@ -35,8 +35,8 @@ pub(crate) struct Number(Units);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Units {
     /// Up to 120 bits, which is enough for numbers up to 6.6 · 10^18. With the tag, they take 16 bytes.
-    Few([u8; 15]),
-    Many(Box<BigInt>),
+    Small([u8; 15]),
+    Large(Box<BigInt>),
 }
 
 /// The encoded form, which is short for small integers.
@@ -67,7 +67,7 @@ impl TryFrom<EncodedNumber> for Number {
             EncodedNumber::Exact(units) => Ok(Self::of(units)),
             // The sum of many numbers can be a little larger than each of them.
             EncodedNumber::Wide(bytes) if bytes.len() as u64 <= BITS / 4 => {
-                Ok(Self::of_many(BigInt::from_signed_bytes_le(&bytes)))
+                Ok(Self::of_large(BigInt::from_signed_bytes_le(&bytes)))
             }
             EncodedNumber::Wide(_) => Err("a number is too large"),
         }
@@ -81,32 +81,36 @@ impl From<i64> for Number {
 }
 
 impl Number {
-    pub(crate) const ZERO: Self = Self(Units::Few([0; 15]));
+    pub(crate) const ZERO: Self = Self(Units::Small([0; 15]));
 
     /// Creates a number from units.
     fn of(units: i128) -> Self {
-        let [few @ .., _] = units.to_le_bytes();
-        Self(if units << 8 >> 8 == units { Units::Few(few) } else { Units::Many(Box::new(units.into())) })
+        let [small @ .., _] = units.to_le_bytes();
+        Self(if units << 8 >> 8 == units {
+            Units::Small(small)
+        } else {
+            Units::Large(Box::new(units.into()))
+        })
     }
 
-    fn of_many(units: BigInt) -> Self {
-        i128::try_from(&units).map_or_else(|_| Self(Units::Many(Box::new(units))), Self::of)
+    fn of_large(units: BigInt) -> Self {
+        i128::try_from(&units).map_or_else(|_| Self(Units::Large(Box::new(units))), Self::of)
     }
 
     /// Returns the sum.
     pub(crate) fn plus(&self, other: &Self) -> Self {
-        match (self.few(), other.few()) {
+        match (self.small(), other.small()) {
             // Both have at most 120 bits.
             (Some(one), Some(other)) => Self::of(one + other),
-            _ => Self::of_many(self.to_big() + other.to_big()),
+            _ => Self::of_large(self.to_big() + other.to_big()),
         }
     }
 
     /// Returns the difference.
     pub(crate) fn minus(&self, other: &Self) -> Self {
-        match (self.few(), other.few()) {
+        match (self.small(), other.small()) {
             (Some(one), Some(other)) => Self::of(one - other),
-            _ => Self::of_many(self.to_big() - other.to_big()),
+            _ => Self::of_large(self.to_big() - other.to_big()),
         }
     }
 
@@ -201,25 +205,25 @@ impl Number {
         number
     }
 
-    fn few(&self) -> Option<i128> {
-        let Units::Few(few) = &self.0 else { return None };
+    fn small(&self) -> Option<i128> {
+        let Units::Small(small) = &self.0 else { return None };
         let mut bytes = [0; 16];
-        bytes[1..].copy_from_slice(few);
+        bytes[1..].copy_from_slice(small);
         Some(i128::from_le_bytes(bytes) >> 8)
     }
 
     /// Returns the units, if they have at most 128 bits.
     fn units(&self) -> Option<i128> {
         match &self.0 {
-            Units::Few(_) => self.few(),
-            Units::Many(units) => i128::try_from(&**units).ok(),
+            Units::Small(_) => self.small(),
+            Units::Large(units) => i128::try_from(&**units).ok(),
         }
     }
 
     fn to_big(&self) -> BigInt {
         match &self.0 {
-            Units::Few(_) => self.few().unwrap_or(0).into(),
-            Units::Many(units) => (**units).clone(),
+            Units::Small(_) => self.small().unwrap_or(0).into(),
+            Units::Large(units) => (**units).clone(),
         }
     }
 }
@@ -251,7 +255,7 @@ fn parse_decimal(text: &str) -> Option<Number> {
     let digits = BigUint::parse_bytes(&digits, 10)?;
     let power = BigUint::from(10_u8).pow(u32::try_from(shift.unsigned_abs()).ok()?);
     let units = if shift < 0 { (digits + &power / 2_u8) / power } else { digits * power };
-    Some(Number::of_many(units.into()))
+    Some(Number::of_large(units.into()))
 }
 
 /// Returns the lower and the upper 64 bits.
@@ -310,7 +314,7 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
         (0.., places) => units << places,
         (_, places) => (units + (BigUint::from(1_u8) << (places - 1))) >> places,
     };
-    Some(Number::of_many(units.into()))
+    Some(Number::of_large(units.into()))
 }
 
 /// Parses an integer as Redis does. A leading `+`, leading zeros and spaces are errors, so each integer has one
@@ -333,7 +337,7 @@ impl PartialOrd for Number {
 
 impl Ord for Number {
     fn cmp(&self, other: &Self) -> Ordering {
-        match (self.few(), other.few()) {
+        match (self.small(), other.small()) {
             (Some(one), Some(other)) => one.cmp(&other),
             _ => self.to_big().cmp(&other.to_big()),
         }

@@ -51,10 +51,10 @@ pub(crate) trait Container {
         Self: Sized;
 
     /// Takes a form that can hold any content. This comes before [`Self::join`] and [`Self::restore`].
-    fn spread(&mut self, _seed: u64) {}
+    fn expand(&mut self, _seed: u64) {}
 
     /// Takes the form that needs the least memory. Entries can get other cells, so this must not happen while a snapshot is made.
-    fn gather(&mut self) {}
+    fn compact(&mut self) {}
 
     /// Returns one more than the highest cell in use. A snapshot is made in chunks while the content changes, so an entry keeps
     /// its cell as long as it exists.

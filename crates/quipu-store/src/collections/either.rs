@@ -4,8 +4,8 @@
 ///
 /// It compiles to much less code than a chain of two flattened options.
 pub(crate) enum Either<F, M> {
-    Few(F),
-    Many(M),
+    Small(F),
+    Large(M),
 }
 
 impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Either<F, M> {
@@ -14,15 +14,15 @@ impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Either<F, M> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         match self {
-            Self::Few(few) => few.next(),
-            Self::Many(many) => many.next(),
+            Self::Small(small) => small.next(),
+            Self::Large(large) => large.next(),
         }
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
         match self {
-            Self::Few(few) => few.size_hint(),
-            Self::Many(many) => many.size_hint(),
+            Self::Small(small) => small.size_hint(),
+            Self::Large(large) => large.size_hint(),
         }
     }
 }
@@ -31,8 +31,8 @@ impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEnded
     #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
         match self {
-            Self::Few(few) => few.next_back(),
-            Self::Many(many) => many.next_back(),
+            Self::Small(small) => small.next_back(),
+            Self::Large(large) => large.next_back(),
         }
     }
 }

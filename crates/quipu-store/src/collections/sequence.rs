@@ -21,13 +21,13 @@ use crate::causal::{Dot, Incarnations, Sides};
 #[derive(Clone)]
 pub(crate) enum Sequence<S: Spot> {
     /// One chunk.
-    Few(Box<[u8]>),
-    Many(Box<Many<S>>),
+    Small(Box<[u8]>),
+    Large(Box<Chunks<S>>),
 }
 
 impl<S: Spot> Default for Sequence<S> {
     fn default() -> Self {
-        Self::Few(Box::default())
+        Self::Small(Box::default())
     }
 }
 
@@ -36,8 +36,8 @@ impl<S: Spot> Sequence<S> {
     /// Number of elements.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Few(chunk) => Elements::<S>::new(chunk).count(),
-            Self::Many(many) => many.len,
+            Self::Small(chunk) => Elements::<S>::new(chunk).count(),
+            Self::Large(large) => large.len,
         }
     }
 
@@ -75,8 +75,8 @@ impl<S: Spot> Sequence<S> {
     /// Returns the number of elements from one position up to another, which does not count, but at most `max`.
     pub(crate) fn count(&self, from: &S::Position, until: &S::Position, max: usize) -> usize {
         let ((first, before, _), (last, mut count, _)) = (self.find(from), self.find(until));
-        if let Self::Many(many) = self {
-            for (_, len) in many.order.iter().take(last).skip(first) {
+        if let Self::Large(large) = self {
+            for (_, len) in large.order.iter().take(last).skip(first) {
                 count += len;
                 if count.saturating_sub(before) >= max {
                     break;
@@ -88,8 +88,8 @@ impl<S: Spot> Sequence<S> {
 
     /// Returns the last position.
     pub(crate) fn last(&self) -> Option<S::Position> {
-        if let Self::Many(many) = self
-            && let Some((last, _)) = many.last
+        if let Self::Large(large) = self
+            && let Some((last, _)) = large.last
         {
             return Some(last.into());
         }
@@ -113,16 +113,16 @@ impl<S: Spot> Sequence<S> {
 
     pub(crate) fn chunks(&self) -> usize {
         match self {
-            Self::Few(_) => 1,
-            Self::Many(many) => many.order.len(),
+            Self::Small(_) => 1,
+            Self::Large(large) => large.order.len(),
         }
     }
 
     pub(crate) fn chunk(&self, at: usize) -> &[u8] {
         match self {
-            Self::Few(chunk) => chunk,
-            Self::Many(many) => {
-                let chunk = many.order.get(at).and_then(|(cell, _)| many.chunks.get(*cell));
+            Self::Small(chunk) => chunk,
+            Self::Large(large) => {
+                let chunk = large.order.get(at).and_then(|(cell, _)| large.chunks.get(*cell));
                 chunk.map_or(&[], Vec::as_slice)
             }
         }
@@ -130,17 +130,17 @@ impl<S: Spot> Sequence<S> {
 
     /// Returns the chunk that has the element at an index, and the number of elements before this chunk.
     fn chunk_with(&self, index: usize) -> (usize, usize) {
-        let Self::Many(many) = self else { return (0, 0) };
+        let Self::Large(large) = self else { return (0, 0) };
         let (mut chunk, mut before) = (0, 0);
-        if index < many.len / 2 {
-            while let Some((_, count)) = many.order.get(chunk).filter(|(_, count)| before + count <= index) {
+        if index < large.len / 2 {
+            while let Some((_, count)) = large.order.get(chunk).filter(|(_, count)| before + count <= index) {
                 (chunk, before) = (chunk + 1, before + count);
             }
         } else {
-            (chunk, before) = (many.order.len(), many.len);
+            (chunk, before) = (large.order.len(), large.len);
             while before > index {
                 chunk -= 1;
-                before -= many.order[chunk].1;
+                before -= large.order[chunk].1;
             }
         }
         (chunk, before)
@@ -153,16 +153,16 @@ impl<S: Spot> Sequence<S> {
 
     /// Returns the last chunk whose first element passes a test, or the first chunk.
     fn chunk_by(&self, test: impl Fn(&Element<'_, S>) -> bool) -> usize {
-        let Self::Many(many) = self else { return 0 };
+        let Self::Large(large) = self else { return 0 };
         let passes = |(cell, _): &(u32, usize)| {
-            let first = many.chunks.get(*cell).and_then(|chunk| Elements::new(chunk).next());
+            let first = large.chunks.get(*cell).and_then(|chunk| Elements::new(chunk).next());
             first.is_some_and(|first| test(&first))
         };
         // Most changes are at an end.
-        let later = match (many.order.get(1), many.order.back()) {
+        let later = match (large.order.get(1), large.order.back()) {
             (Some(second), _) if !passes(second) => 1,
-            (_, Some(last)) if passes(last) => many.order.len(),
-            _ => many.order.partition_point(passes),
+            (_, Some(last)) if passes(last) => large.order.len(),
+            _ => large.order.partition_point(passes),
         };
         later.saturating_sub(1)
     }
@@ -188,8 +188,8 @@ impl<S: Spot> Sequence<S> {
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
         if elements.is_sorted_by(|one, next| one.compare(&next.position()).is_lt()) {
-            if let Self::Many(many) = self
-                && many.append(elements)
+            if let Self::Large(large) = self
+                && large.append(elements)
             {
                 return;
             }
@@ -257,34 +257,34 @@ impl<S: Spot> Sequence<S> {
                 self.replace_here(chunk, places, element.as_slice());
             }
         }
-        if let Self::Many(many) = self {
-            many.drop_empty(chunks);
+        if let Self::Large(large) = self {
+            large.drop_empty(chunks);
         }
     }
 
     /// Replaces the elements in a range of places of a chunk. If it has no room, other chunks are added.
     fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
-        if let Self::Few(bytes) = self {
+        if let Self::Small(bytes) = self {
             let count = Elements::<S>::new(bytes).count();
             if has_room(bytes, count - places.len(), new) {
                 return self.replace_here(chunk, places, new);
             }
-            *self = Self::Many(Many::of(std::mem::take(bytes).into_vec(), count).into());
+            *self = Self::Large(Chunks::of(std::mem::take(bytes).into_vec(), count).into());
         }
-        if let Self::Many(many) = self {
-            many.replace(chunk, places, new);
+        if let Self::Large(large) = self {
+            large.replace(chunk, places, new);
         }
     }
 
     /// Replaces the elements in a range of places of a chunk that has room for the new ones.
     fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         match self {
-            Self::Few(bytes) => {
+            Self::Small(bytes) => {
                 let mut chunk = std::mem::take(bytes).into_vec();
                 replace(&mut chunk, places, new);
                 *bytes = chunk.into();
             }
-            Self::Many(many) => many.replace_here(chunk, places, new),
+            Self::Large(large) => large.replace_here(chunk, places, new),
         }
     }
 
@@ -304,8 +304,8 @@ impl<S: Spot> Sequence<S> {
 
     fn cell(&self, cell: u32) -> Option<&[u8]> {
         match self {
-            Self::Few(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
-            Self::Many(many) => many.chunks.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
+            Self::Small(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
+            Self::Large(large) => large.chunks.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
         }
     }
 
@@ -340,8 +340,8 @@ impl<S: Spot> Container for Sequence<S> {
 
     fn is_empty(&self) -> bool {
         match self {
-            Self::Few(chunk) => chunk.is_empty(),
-            Self::Many(many) => many.len == 0,
+            Self::Small(chunk) => chunk.is_empty(),
+            Self::Large(large) => large.len == 0,
         }
     }
 
@@ -374,21 +374,21 @@ impl<S: Spot> Container for Sequence<S> {
         }
     }
 
-    fn gather(&mut self) {
-        if let Self::Many(many) = self
-            && let [(cell, count)] = *many.order.make_contiguous()
-            && let Some(chunk) = many.chunks.get_mut(cell)
+    fn compact(&mut self) {
+        if let Self::Large(large) = self
+            && let [(cell, count)] = *large.order.make_contiguous()
+            && let Some(chunk) = large.chunks.get_mut(cell)
             && count <= ENTRIES
             && chunk.len() <= BYTES
         {
-            *self = Self::Few(std::mem::take(chunk).into());
+            *self = Self::Small(std::mem::take(chunk).into());
         }
     }
 
     fn end(&self) -> usize {
         match self {
-            Self::Few(chunk) => usize::from(!chunk.is_empty()),
-            Self::Many(many) => many.chunks.end(),
+            Self::Small(chunk) => usize::from(!chunk.is_empty()),
+            Self::Large(large) => large.chunks.end(),
         }
     }
 
@@ -410,7 +410,7 @@ impl<S: Spot> Container for Sequence<S> {
 
 /// The chunks of a large list or stream.
 #[derive(Clone)]
-pub(crate) struct Many<S: Spot> {
+pub(crate) struct Chunks<S: Spot> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
     chunks: Slab<Vec<u8>>,
     /// The cells of the chunks, each with the number of its elements, in order.
@@ -427,14 +427,14 @@ fn has_room<S: Spot>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool 
     new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
 }
 
-impl<S: Spot> Many<S> {
+impl<S: Spot> Chunks<S> {
     fn of(chunk: Vec<u8>, count: usize) -> Self {
-        let mut many = Self { chunks: Slab::default(), order: VecDeque::new(), len: 0, last: None };
+        let mut large = Self { chunks: Slab::default(), order: VecDeque::new(), len: 0, last: None };
         if count > 0 {
-            many.order.push_back((many.chunks.insert(chunk), count));
-            many.len = count;
+            large.order.push_back((large.chunks.insert(chunk), count));
+            large.len = count;
         }
-        many
+        large
     }
 
     fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
@@ -491,7 +491,7 @@ impl<S: Spot> Many<S> {
         true
     }
 
-    /// Replaces elements of a chunk. If it becomes empty, [`Many::drop_empty`] must follow.
+    /// Replaces elements of a chunk. If it becomes empty, [`Chunks::drop_empty`] must follow.
     fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         self.last = None;
         let (cell, count) = &mut self.order[chunk];

@@ -230,12 +230,12 @@ impl Contents {
 #[cfg(test)]
 impl Contents {
     /// Puts all small hashes, sets and sorted sets into tables.
-    pub(crate) fn spread(&mut self, seed: u64) {
-        self.hashes.iter_mut().for_each(|fields| fields.spread(seed));
-        self.sets.iter_mut().for_each(|members| members.spread(seed));
-        self.scores.iter_mut().for_each(|scores| scores.spread(seed));
+    pub(crate) fn expand(&mut self, seed: u64) {
+        self.hashes.iter_mut().for_each(|fields| fields.expand(seed));
+        self.sets.iter_mut().for_each(|members| members.expand(seed));
+        self.scores.iter_mut().for_each(|scores| scores.expand(seed));
         let objects = self.objects.iter_mut().flatten();
-        objects.for_each(|object| object.change_all_parts(|part| part.spread(seed)));
+        objects.for_each(|object| object.change_all_parts(|part| part.expand(seed)));
     }
 
     /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.

@@ -557,8 +557,8 @@ impl Keyspace {
 #[cfg(test)]
 impl Keyspace {
     /// Puts all small hashes, sets and sorted sets into tables.
-    pub(crate) fn spread(&mut self) {
-        self.contents.spread(self.seed);
+    pub(crate) fn expand(&mut self) {
+        self.contents.expand(self.seed);
     }
 
     /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.

@@ -98,7 +98,7 @@ impl Parts {
         for part in other.0 {
             match self.0.binary_search_by_key(&part.kind(), AnyPart::kind) {
                 Ok(at) => {
-                    self.0[at].spread(seed);
+                    self.0[at].expand(seed);
                     self.0[at].join(part);
                 }
                 Err(at) => self.0.insert(at, part),
@@ -238,9 +238,9 @@ macro_rules! types {
                 match snapshot {
                     $($(#[$only])* AnySnapshot::$kind(snapshot) => {
                         let part = self.get_mut::<$content>(seed);
-                        part.spread(seed);
+                        part.expand(seed);
                         part.restore(snapshot, name);
-                        part.gather();
+                        part.compact();
                     })*
                 }
             }

@@ -14,8 +14,8 @@ use crate::collections::{Block, Container, Either, Table};
 /// Scalars by name. A small map is one block, and becomes a table `T` when it grows.
 #[derive(Clone)]
 pub(crate) enum ScalarMap<T> {
-    Few(Block<Scalar>),
-    Many(Box<T>),
+    Small(Block<Scalar>),
+    Large(Box<T>),
 }
 
 /// The large form of a [`ScalarMap`].
@@ -60,67 +60,69 @@ pub(crate) trait ScalarTable {
 
 impl<T> Default for ScalarMap<T> {
     fn default() -> Self {
-        Self::Few(Block::default())
+        Self::Small(Block::default())
     }
 }
 
 impl<T: ScalarTable> ScalarMap<T> {
     /// Returns the table, unless the map is a block.
     pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
-        if let Self::Many(many) = self { Some(many.table()) } else { None }
+        if let Self::Large(large) = self { Some(large.table()) } else { None }
     }
 
     /// Returns the number of scalars that have a value.
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Few(block) => block.parts().count(),
-            Self::Many(many) => many.len(),
+            Self::Small(block) => block.parts().count(),
+            Self::Large(large) => large.len(),
         }
     }
 
     pub(crate) fn has_increments(&self) -> bool {
         match self {
-            Self::Few(block) => block.entries().any(|entry| entry.form > 1),
-            Self::Many(many) => many.has_increments(),
+            Self::Small(block) => block.entries().any(|entry| entry.form > 1),
+            Self::Large(large) => large.has_increments(),
         }
     }
 
     /// Returns all scalars, also those without a value.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         match self {
-            Self::Few(block) => Either::Few(block.iter().map(|(name, scalar)| (name, Cow::Owned(scalar)))),
-            Self::Many(many) => Either::Many(many.scalars(0..u32::MAX)),
+            Self::Small(block) => {
+                Either::Small(block.iter().map(|(name, scalar)| (name, Cow::Owned(scalar))))
+            }
+            Self::Large(large) => Either::Large(large.scalars(0..u32::MAX)),
         }
     }
 
     /// Changes the scalar with a name, which can be new. A new table depends on `seed`.
     pub(crate) fn change(&mut self, name: &[u8], seed: u64, change: impl FnOnce(&mut Scalar)) {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 if let Err(scalar) = block.change(name, change) {
-                    self.many_mut(seed).change(name, |known| *known = scalar);
+                    self.large_mut(seed).change(name, |known| *known = scalar);
                 }
             }
-            Self::Many(many) => many.change(name, change),
+            Self::Large(large) => large.change(name, change),
         }
     }
 
     pub(super) fn change_all(&mut self, change: impl FnMut(&[u8], &mut Scalar)) {
         match self {
-            Self::Few(block) => block.change_all(change),
-            Self::Many(many) => many.change_all(change),
+            Self::Small(block) => block.change_all(change),
+            Self::Large(large) => large.change_all(change),
         }
     }
 
     /// Returns the table. A block is converted first.
-    fn many_mut(&mut self, seed: u64) -> &mut T {
-        if let Self::Few(block) = self {
-            let mut many = T::new(seed);
-            block.iter().for_each(|(name, scalar)| many.change(name, |known| *known = scalar));
-            *self = Self::Many(Box::new(many));
+    fn large_mut(&mut self, seed: u64) -> &mut T {
+        if let Self::Small(block) = self {
+            let mut large = T::new(seed);
+            block.iter().for_each(|(name, scalar)| large.change(name, |known| *known = scalar));
+            *self = Self::Large(Box::new(large));
         }
-        let Self::Many(many) = self else { unreachable!("the table was just made") };
-        many
+        let Self::Large(large) = self else { unreachable!("the table was just made") };
+        large
     }
 
     #[cfg(test)]
@@ -139,19 +141,19 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn is_empty(&self) -> bool {
         match self {
-            Self::Few(block) => block.is_empty(),
-            Self::Many(many) => many.table().is_empty(),
+            Self::Small(block) => block.is_empty(),
+            Self::Large(large) => large.table().is_empty(),
         }
     }
 
     fn is_shown(&self) -> bool {
-        if let Self::Many(many) = self { many.len() > 0 } else { !self.is_empty() }
+        if let Self::Large(large) = self { large.len() > 0 } else { !self.is_empty() }
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         match self {
-            Self::Few(block) => block.iter().any(|(_, scalar)| scalar.has(test)),
-            Self::Many(many) => many.has(test),
+            Self::Small(block) => block.iter().any(|(_, scalar)| scalar.has(test)),
+            Self::Large(large) => large.has(test),
         }
     }
 
@@ -166,8 +168,8 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn join(&mut self, other: Self) {
-        let many = self.many_mut(0);
-        other.iter().for_each(|(name, scalar)| many.change(name, |known| known.join(scalar.into_owned())));
+        let large = self.large_mut(0);
+        other.iter().for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
@@ -176,22 +178,22 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         for (side, map) in [&ours, other].into_iter().enumerate() {
             map.iter().for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
         }
-        let many = self.many_mut(seed);
+        let large = self.large_mut(seed);
         let merged = pairs.iter().map(|(name, [ours, theirs])| (name, ours.merged(theirs, sides)));
         for (name, scalar) in merged.filter(|(_, scalar)| !scalar.is_empty()) {
-            many.change(name, |known| *known = scalar);
+            large.change(name, |known| *known = scalar);
         }
-        self.gather();
+        self.compact();
     }
 
-    fn spread(&mut self, seed: u64) {
-        self.many_mut(seed);
+    fn expand(&mut self, seed: u64) {
+        self.large_mut(seed);
     }
 
-    fn gather(&mut self) {
+    fn compact(&mut self) {
         let scalars = self.iter().map(|(name, scalar)| (name, scalar.into_owned()));
         if let Some(block) = self.table().and_then(|table| Block::of(table.len(), scalars)) {
-            *self = Self::Few(block);
+            *self = Self::Small(block);
         }
     }
 
@@ -201,25 +203,25 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Few(block) if cell == 0 => block.image_size(),
-            Self::Few(_) => 0,
-            Self::Many(many) => many.size_at(cell),
+            Self::Small(block) if cell == 0 => block.image_size(),
+            Self::Small(_) => 0,
+            Self::Large(large) => large.size_at(cell),
         }
     }
 
     fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         let entry = |(name, scalar)| (Bytes::new(name), scalar);
         match self {
-            Self::Few(_) => self.iter().filter(|_| cells.contains(&0)).map(entry).collect(),
-            Self::Many(many) => many.scalars(cells).map(entry).collect(),
+            Self::Small(_) => self.iter().filter(|_| cells.contains(&0)).map(entry).collect(),
+            Self::Large(large) => large.scalars(cells).map(entry).collect(),
         }
     }
 
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        let many = self.many_mut(0);
+        let large = self.large_mut(0);
         for (key, mut scalar) in snapshot {
             scalar.to_mut().rename(name);
-            many.change(key, |known| *known = scalar.into_owned());
+            large.change(key, |known| *known = scalar.into_owned());
         }
     }
 }

@@ -21,11 +21,11 @@ use crate::types::string::Shown;
 const SMALL: (usize, usize) = (512, 64);
 
 /// The fields of a hash. A field without a value is kept while its increments are needed.
-pub(crate) type Fields = ScalarMap<Many>;
+pub(crate) type Fields = ScalarMap<FieldTable>;
 
 /// The fields of a hash that is too large for a block.
 #[derive(Clone)]
-pub(crate) struct Many {
+pub(crate) struct FieldTable {
     table: Table<Scalar>,
     /// The cells of the fields that have a value.
     alive: Cells,
@@ -38,7 +38,7 @@ impl Fields {
     pub(crate) fn apply_to(&mut self, field: &[u8], change: &Change<'_>, cx: &ApplyContext<'_>) {
         let ApplyContext { author, incarnations, mark, seed } = *cx;
         let is_done =
-            if let Self::Few(block) = self { packed::apply(block, field, change, author) } else { false };
+            if let Self::Small(block) = self { packed::apply(block, field, change, author) } else { false };
         if !is_done {
             self.change(field, seed, |scalar| scalar.apply(change, author, incarnations, mark));
         }
@@ -48,9 +48,9 @@ impl Fields {
     #[inline]
     pub(crate) fn shown(&self, field: &[u8], incarnations: &Incarnations) -> Shown<'_> {
         match self {
-            Self::Few(block) => block.find(field).map_or(Shown::Nothing, |entry| packed::shown(&entry)),
-            Self::Many(many) => {
-                many.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(incarnations))
+            Self::Small(block) => block.find(field).map_or(Shown::Nothing, |entry| packed::shown(&entry)),
+            Self::Large(large) => {
+                large.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(incarnations))
             }
         }
     }
@@ -58,25 +58,25 @@ impl Fields {
     /// Returns a field if it has sums of a counter.
     pub(crate) fn counter(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 let entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
                 Some(Cow::Owned(block.value(&entry)))
             }
-            Self::Many(many) if many.incremented == 0 => None,
-            Self::Many(many) => many.table.get(field).map(Cow::Borrowed),
+            Self::Large(large) if large.incremented == 0 => None,
+            Self::Large(large) => large.table.get(field).map(Cow::Borrowed),
         }
     }
 
     /// Returns true if a field may have several sums.
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
-        if let Self::Few(block) = self { packed::sums_in(block, field) > 1 } else { true }
+        if let Self::Small(block) = self { packed::sums_in(block, field) > 1 } else { true }
     }
 
     /// Returns the sum of an incarnation in a field.
     pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => packed::increments_of(block, field, incarnation),
-            Self::Many(many) => many.table.get(field)?.increments_of(incarnation).cloned(),
+            Self::Small(block) => packed::increments_of(block, field, incarnation),
+            Self::Large(large) => large.table.get(field)?.increments_of(incarnation).cloned(),
         }
     }
 
@@ -88,10 +88,12 @@ impl Fields {
     /// The fields that have a value, with the values that readers see.
     pub(crate) fn pairs(&self, incarnations: &Incarnations) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let all = match self {
-            Self::Few(block) => Either::Few(block.entries().map(|entry| (entry.name, packed::shown(&entry)))),
-            Self::Many(many) => {
-                let fields = many.alive.from(0).filter_map(|cell| many.table.at(cell));
-                Either::Many(fields.map(|(name, scalar)| (name, scalar.shown(incarnations))))
+            Self::Small(block) => {
+                Either::Small(block.entries().map(|entry| (entry.name, packed::shown(&entry))))
+            }
+            Self::Large(large) => {
+                let fields = large.alive.from(0).filter_map(|cell| large.table.at(cell));
+                Either::Large(fields.map(|(name, scalar)| (name, scalar.shown(incarnations))))
             }
         };
         all.filter_map(|(name, shown)| Some((name, shown.to_bytes()?)))
@@ -100,11 +102,11 @@ impl Fields {
     /// Returns a field and its value by its index in [`Self::pairs`].
     pub(crate) fn nth(&self, index: usize, incarnations: &Incarnations) -> Option<(&[u8], Cow<'_, [u8]>)> {
         let (name, shown) = match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 block.entries().nth(index).map(|entry| (entry.name, packed::shown(&entry)))?
             }
-            Self::Many(many) => {
-                let (name, scalar) = many.table.at(many.alive.nth(index)?)?;
+            Self::Large(large) => {
+                let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
                 (name, scalar.shown(incarnations))
             }
         };
@@ -113,11 +115,11 @@ impl Fields {
 
     /// Returns the table of the fields and the cells of those with a value, unless they are in a block.
     pub(crate) fn alive(&self) -> Option<(&Table<Scalar>, &Cells)> {
-        if let Self::Many(many) = self { Some((&many.table, &many.alive)) } else { None }
+        if let Self::Large(large) = self { Some((&large.table, &large.alive)) } else { None }
     }
 }
 
-impl ScalarTable for Many {
+impl ScalarTable for FieldTable {
     type Entry = Scalar;
 
     fn new(seed: u64) -> Self {

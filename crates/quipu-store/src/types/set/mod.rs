@@ -25,8 +25,8 @@ type First = [u8; size_of::<Dot>()];
 /// The members of a set, each with the additions that keep it in the set.
 #[derive(Clone)]
 pub(crate) enum Members {
-    Few(Block<Additions>),
-    Many(Box<Many>),
+    Small(Block<Additions>),
+    Large(Box<MemberTable>),
 }
 
 /// The additions of a member. Only concurrent ones are kept together.
@@ -34,7 +34,7 @@ type Additions = SmallVec<[Dot; 1]>;
 
 /// The members of a set that is too large for a block.
 #[derive(Clone)]
-pub(crate) struct Many {
+pub(crate) struct MemberTable {
     /// The first addition of each member.
     table: Table<First>,
     /// Further, concurrent additions, by the cell of the member.
@@ -87,7 +87,7 @@ impl Packed for Additions {
 
 impl Default for Members {
     fn default() -> Self {
-        Self::Few(Block::default())
+        Self::Small(Block::default())
     }
 }
 
@@ -95,21 +95,21 @@ impl Members {
     /// Adds members. The new addition of each replaces those that the author had seen.
     pub(crate) fn add(&mut self, author: &Author<'_>, members: &[&Bytes], seed: u64) {
         if members.len() > ENTRIES {
-            self.many_mut(seed);
+            self.large_mut(seed);
         }
         for member in members {
             let added = match self {
-                Self::Many(many) => {
-                    many.add(author, member);
+                Self::Large(large) => {
+                    large.add(author, member);
                     continue;
                 }
-                Self::Few(block) => block.change(member, |additions| {
+                Self::Small(block) => block.change(member, |additions| {
                     additions.retain(|dot| !author.has_seen(*dot));
                     additions.push(author.dot);
                 }),
             };
             if added.is_err() {
-                self.many_mut(seed).add(author, member);
+                self.large_mut(seed).add(author, member);
             }
         }
     }
@@ -118,10 +118,10 @@ impl Members {
     pub(crate) fn remove(&mut self, author: &Author<'_>, members: &[&Bytes]) {
         for member in members {
             match self {
-                Self::Many(many) => {
-                    many.table.find(member).into_iter().for_each(|cell| many.remove_at(author, cell))
+                Self::Large(large) => {
+                    large.table.find(member).into_iter().for_each(|cell| large.remove_at(author, cell))
                 }
-                Self::Few(block) => {
+                Self::Small(block) => {
                     if let Ok(entry) = block.find(member) {
                         let mut additions = block.value(&entry);
                         additions.retain(|dot| !author.has_seen(*dot));
@@ -133,76 +133,76 @@ impl Members {
     }
 
     /// Returns the table of the members. If there is none yet, it is made.
-    fn many_mut(&mut self, seed: u64) -> &mut Many {
-        if let Self::Few(block) = self {
-            let mut many = Many { table: Table::new(seed), more: BTreeSet::new() };
+    fn large_mut(&mut self, seed: u64) -> &mut MemberTable {
+        if let Self::Small(block) = self {
+            let mut large = MemberTable { table: Table::new(seed), more: BTreeSet::new() };
             for (member, additions) in block.iter() {
-                additions.iter().for_each(|dot| many.insert(member, *dot));
+                additions.iter().for_each(|dot| large.insert(member, *dot));
             }
-            *self = Self::Many(Box::new(many));
+            *self = Self::Large(Box::new(large));
         }
-        let Self::Many(many) = self else { unreachable!("the table was just made") };
-        many
+        let Self::Large(large) = self else { unreachable!("the table was just made") };
+        large
     }
 
     /// Returns the table of the members, unless they are in a block.
     pub(crate) fn table(&self) -> Option<&Table<First>> {
-        if let Self::Many(many) = self { Some(&many.table) } else { None }
+        if let Self::Large(large) = self { Some(&large.table) } else { None }
     }
 
     pub(crate) fn len(&self) -> usize {
         match self {
-            Self::Few(block) => block.entries().count(),
-            Self::Many(many) => many.table.len(),
+            Self::Small(block) => block.entries().count(),
+            Self::Large(large) => large.table.len(),
         }
     }
 
     #[inline]
     pub(crate) fn contains(&self, member: &[u8]) -> bool {
         match self {
-            Self::Few(block) => block.find(member).is_ok(),
-            Self::Many(many) => many.table.find(member).is_some(),
+            Self::Small(block) => block.find(member).is_ok(),
+            Self::Large(large) => large.table.find(member).is_some(),
         }
     }
 
     /// All members.
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
         match self {
-            Self::Few(block) => Either::Few(block.entries().map(|entry| entry.name)),
-            Self::Many(many) => Either::Many(many.table.iter().map(|(name, _)| name)),
+            Self::Small(block) => Either::Small(block.entries().map(|entry| entry.name)),
+            Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name)),
         }
     }
 
     /// Returns a member by its index in [`Self::names`].
     pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
         match self {
-            Self::Few(block) => block.parts().nth(index).map(|(name, ..)| name),
-            Self::Many(many) => many.table.at(many.table.cells().nth(index)?).map(|(name, _)| name),
+            Self::Small(block) => block.parts().nth(index).map(|(name, ..)| name),
+            Self::Large(large) => large.table.at(large.table.cells().nth(index)?).map(|(name, _)| name),
         }
     }
 
     /// All members with their additions.
     fn iter(&self) -> impl Iterator<Item = (&[u8], Additions)> {
         match self {
-            Self::Few(block) => Either::Few(block.iter()),
-            Self::Many(many) => Either::Many(many.range(0..u32::MAX)),
+            Self::Small(block) => Either::Small(block.iter()),
+            Self::Large(large) => Either::Large(large.range(0..u32::MAX)),
         }
     }
 
     /// Returns the additions of one member.
     pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 block.find(member).map_or_else(|_| Additions::new(), |entry| block.value(&entry))
             }
-            Self::Many(many) => {
-                many.table.find(member).map_or_else(Additions::new, |cell| many.additions_at(cell))
+            Self::Large(large) => {
+                large.table.find(member).map_or_else(Additions::new, |cell| large.additions_at(cell))
             }
         }
     }
 }
 
-impl Many {
+impl MemberTable {
     fn add(&mut self, author: &Author<'_>, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || author.dot.to_bytes());
         self.forget_more(author, cell);
@@ -309,10 +309,10 @@ impl Part for Members {
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 block.change_all(|_, additions| additions.retain(|dot| !author.has_seen(*dot)));
             }
-            Self::Many(many) => many.clear(author),
+            Self::Large(large) => large.clear(author),
         }
     }
 
@@ -347,33 +347,33 @@ impl Container for Members {
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let mut older = Self::new(seed);
-        self.many_mut(seed).split_off(is_old, older.many_mut(seed));
+        self.large_mut(seed).split_off(is_old, older.large_mut(seed));
         older
     }
 
     fn join(&mut self, other: Self) {
-        let many = self.many_mut(0);
+        let large = self.large_mut(0);
         for (name, additions) in other.iter() {
-            additions.into_iter().for_each(|dot| many.insert(name, dot));
+            additions.into_iter().for_each(|dot| large.insert(name, dot));
         }
     }
 
-    fn spread(&mut self, seed: u64) {
-        self.many_mut(seed);
+    fn expand(&mut self, seed: u64) {
+        self.large_mut(seed);
     }
 
-    fn gather(&mut self) {
-        if let Self::Many(many) = self
-            && let Some(block) = Block::of(many.table.len(), many.range(0..u32::MAX))
+    fn compact(&mut self) {
+        if let Self::Large(large) = self
+            && let Some(block) = Block::of(large.table.len(), large.range(0..u32::MAX))
         {
-            *self = Self::Few(block);
+            *self = Self::Small(block);
         }
     }
 
     fn is_empty(&self) -> bool {
         match self {
-            Self::Few(block) => block.is_empty(),
-            Self::Many(many) => many.table.is_empty(),
+            Self::Small(block) => block.is_empty(),
+            Self::Large(large) => large.table.is_empty(),
         }
     }
 
@@ -383,27 +383,27 @@ impl Container for Members {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Few(block) if cell == 0 => block.image_size(),
-            Self::Few(_) => 0,
-            Self::Many(many) => many.table.at(cell).map_or(0, |(name, _)| COPIED + name.len()),
+            Self::Small(block) if cell == 0 => block.image_size(),
+            Self::Small(_) => 0,
+            Self::Large(large) => large.table.at(cell).map_or(0, |(name, _)| COPIED + name.len()),
         }
     }
 
     fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
         let member = |(name, additions)| Member { name: Bytes::new(name), additions };
         match self {
-            Self::Few(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
-            Self::Many(many) => many.range(cells).map(member).collect(),
+            Self::Small(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
+            Self::Large(large) => large.range(cells).map(member).collect(),
         }
     }
 
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        let many = self.many_mut(0);
+        let large = self.large_mut(0);
         for member in snapshot {
             let mut additions = member.additions.into_iter().map(name);
             if let Some(first) = additions.next() {
-                let cell = many.table.find_or_insert(member.name, || first.to_bytes());
-                many.more.extend(additions.map(|dot| (cell, dot)));
+                let cell = large.table.find_or_insert(member.name, || first.to_bytes());
+                large.more.extend(additions.map(|dot| (cell, dot)));
             }
         }
     }

@@ -128,7 +128,7 @@ impl PendingList {
                 self.change(first, last, &|entries| entries.add(&new));
             }
         }
-        self.entries.gather();
+        self.entries.compact();
     }
 
     /// Removes some deliveries of an entry. Most often none is left, and one search is enough.

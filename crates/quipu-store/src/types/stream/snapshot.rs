@@ -168,9 +168,9 @@ impl Container for Stream {
         self.removed = self.removed.max(other.removed);
     }
 
-    fn gather(&mut self) {
-        self.entries.gather();
-        self.late.gather();
+    fn compact(&mut self) {
+        self.entries.compact();
+        self.late.compact();
     }
 
     fn is_large(&self) -> bool {

@@ -38,7 +38,7 @@ impl Cluster {
     fn settle(&mut self, site: usize) {
         let store = &mut self.stores[site];
         if self.has_tables {
-            store.keys.spread();
+            store.keys.expand();
         }
         self.logs[site].extend(store.take_frames());
     }

@@ -28,13 +28,13 @@ use crate::collections::block::ENTRIES;
 use crate::collections::{Block, Container, Either};
 use crate::number::Number;
 use crate::types::string::{Rule, Written, score_in};
-use table::{Many, is_before};
+use table::{ScoreTable, is_before};
 
 /// Maximum number of members, and maximum length of a name, of a sorted set that Redis stores as a listpack.
 const SMALL: (usize, usize) = (128, 64);
 
 /// The members of a sorted set. A member without a score is kept while its increments are needed.
-pub(crate) type SortedSet = ScalarMap<Many>;
+pub(crate) type SortedSet = ScalarMap<ScoreTable>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum ScoreChange<'a> {
@@ -67,8 +67,8 @@ impl SortedSet {
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         match self {
-            Self::Few(block) => block.find(member).ok().map(|entry| score_in(entry.form, entry.value)),
-            Self::Many(many) => many.score(member),
+            Self::Small(block) => block.find(member).ok().map(|entry| score_in(entry.form, entry.value)),
+            Self::Large(large) => large.score(member),
         }
     }
 
@@ -80,52 +80,52 @@ impl SortedSet {
     /// Returns the number of members for which `is_before` is true. They must come before all others.
     pub(crate) fn count(&self, is_before: impl Fn(&[u8], f64) -> bool) -> usize {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 block.parts().filter(|(name, form, value)| is_before(name, score_in(*form, value))).count()
             }
-            Self::Many(many) => many.count(is_before),
+            Self::Large(large) => large.count(is_before),
         }
     }
 
     /// Returns the members in a range of ranks, with their scores.
     pub(crate) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
         match self {
-            Self::Few(block) => Either::Few(sorted(block, ranks).into_iter()),
-            Self::Many(many) => Either::Many(many.range(ranks)),
+            Self::Small(block) => Either::Small(sorted(block, ranks).into_iter()),
+            Self::Large(large) => Either::Large(large.range(ranks)),
         }
     }
 
     /// Returns a member and its score by an index. The order is unspecified.
     pub(crate) fn nth(&self, index: usize) -> Option<(&[u8], f64)> {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 block.parts().nth(index).map(|(name, form, value)| (name, score_in(form, value)))
             }
-            Self::Many(many) => many.range(index..index + 1).next(),
+            Self::Large(large) => large.range(index..index + 1).next(),
         }
     }
 
     /// Returns the whole content of a member.
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
-            Self::Few(block) => block.find(member).ok().map(|entry| Cow::Owned(block.value(&entry))),
-            Self::Many(many) => many.scalar_at(many.table().find(member)?),
+            Self::Small(block) => block.find(member).ok().map(|entry| Cow::Owned(block.value(&entry))),
+            Self::Large(large) => large.scalar_at(large.table().find(member)?),
         }
     }
 
     /// Returns the increments of an incarnation in a member.
     pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
         match self {
-            Self::Few(block) => packed::increments_of(block, member, incarnation),
-            Self::Many(_) => self.incremented_at(member)?.1.increments_of(incarnation).cloned(),
+            Self::Small(block) => packed::increments_of(block, member, incarnation),
+            Self::Large(_) => self.incremented_at(member)?.1.increments_of(incarnation).cloned(),
         }
     }
 
     /// Returns true if a member may have several sums.
     pub(crate) fn has_several_sums(&self, member: &[u8]) -> bool {
         match self {
-            Self::Few(block) => packed::sums_in(block, member) > 1,
-            Self::Many(many) => many.is_other(member),
+            Self::Small(block) => packed::sums_in(block, member) > 1,
+            Self::Large(large) => large.is_other(member),
         }
     }
 
@@ -138,11 +138,11 @@ impl SortedSet {
     /// Returns a member if it has increments, or no compact form.
     pub(crate) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
         match self {
-            Self::Few(block) => {
+            Self::Small(block) => {
                 let entry = block.find(member).ok().filter(|entry| entry.form > 1)?;
                 Some((entry.name, Cow::Owned(block.value(&entry))))
             }
-            Self::Many(many) => many.incremented_at(member),
+            Self::Large(large) => large.incremented_at(member),
         }
     }
 }
@@ -174,8 +174,10 @@ impl SortedSet {
     /// Writes a score. Returns false and changes nothing if that needs the member's whole content.
     fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) -> bool {
         match self {
-            Self::Few(block) => return packed::write_value(block, member, time, &written.to_bytes(), author),
-            Self::Many(many) => many.write(author, time, written, member),
+            Self::Small(block) => {
+                return packed::write_value(block, member, time, &written.to_bytes(), author);
+            }
+            Self::Large(large) => large.write(author, time, written, member),
         }
         true
     }
@@ -202,7 +204,7 @@ impl SortedSet {
         match change {
             ScoreChange::Write { time, rule, scores } => {
                 if scores.len() > ENTRIES {
-                    self.spread(seed);
+                    self.expand(seed);
                 }
                 for (member, score) in scores.iter().filter(|(_, score)| !score.is_nan()) {
                     let written = Written { rule: *rule, score: *score };
@@ -218,7 +220,7 @@ impl SortedSet {
                 }
             }
             ScoreChange::Increment { member, total, by } => {
-                if let Self::Few(block) = self
+                if let Self::Small(block) = self
                     && is_whole
                     && mark == 0
                     && packed::increment(block, member, total, by, author.dot).is_some()
@@ -263,8 +265,8 @@ impl Part for SortedSet {
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
         match self {
-            Self::Few(block) => block.change_all(|_, scalar| scalar.clear(author, &[])),
-            Self::Many(many) => many.clear(author),
+            Self::Small(block) => block.change_all(|_, scalar| scalar.clear(author, &[])),
+            Self::Large(large) => large.clear(author),
         }
     }
 

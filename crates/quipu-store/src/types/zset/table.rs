@@ -15,7 +15,7 @@ use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Rule, Scalar, Written, is_seen};
 
 #[derive(Clone)]
-pub(crate) struct Many {
+pub(crate) struct ScoreTable {
     table: Table<ScoreEntry>,
     /// The content of members that have no compact form, by cell.
     others: BTreeMap<u32, Scalar>,
@@ -106,7 +106,7 @@ impl ScoreEntry {
 }
 
 /// Reading.
-impl Many {
+impl ScoreTable {
     pub(super) fn score(&self, member: &[u8]) -> Option<f64> {
         self.table.get(member).and_then(ScoreEntry::score)
     }
@@ -146,7 +146,7 @@ impl Many {
 }
 
 /// Changes.
-impl Many {
+impl ScoreTable {
     /// Replaces an entry, and moves the member to its place in the order.
     fn set(&mut self, cell: u32, new: ScoreEntry) {
         let Some((name, entry)) = self.table.at(cell) else { return };
@@ -192,7 +192,7 @@ impl Many {
     }
 }
 
-impl ScalarTable for Many {
+impl ScalarTable for ScoreTable {
     type Entry = ScoreEntry;
 
     fn table(&self) -> &Table<ScoreEntry> {
