@@ -4,7 +4,7 @@
 //! element: form and length of the value | position | value
 //! ```
 //!
-//! A position is the difference to the previous one, and its [type](Spot) says how: most often it is that of the author's next
+//! A position is the difference to the previous one, and its [type](SimplePosition) says how: most often it is that of the author's next
 //! change. Such elements take one or two bytes beside their values. All numbers have one byte for each 7 bits. Snapshots of the
 //! store contain chunks, so their encoding never changes.
 
@@ -22,14 +22,14 @@ use crate::ordered;
 use crate::varint::{read, write};
 
 /// The position of an element with one value, as nearly all are.
-pub(crate) trait Spot: Copy + Debug + PartialEq {
+pub(crate) trait SimplePosition: Copy + Debug + PartialEq {
     /// The position of any element.
     type Position: Clone + Debug + Ord + From<Self> + Serialize + DeserializeOwned;
 
     /// The part of the previous elements to which the next one is compared.
     type Last: Copy + Debug + Default + PartialEq;
 
-    /// Returns the spot of a value that was written at a position, if it has one.
+    /// Returns the simple position of a value that was written at a position, if it has one.
     fn of(position: &Self::Position, write: &Write<'_>) -> Option<Self>;
 
     fn compare(&self, position: &Self::Position) -> Ordering;
@@ -40,12 +40,12 @@ pub(crate) trait Spot: Copy + Debug + PartialEq {
     /// Appends the difference to the previous elements. Returns one of the forms 0 to 4.
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8;
 
-    /// Takes what [`Spot::pack`] encoded, or returns `None` for invalid bytes.
+    /// Takes what [`SimplePosition::pack`] encoded, or returns `None` for invalid bytes.
     fn unpack(form: u8, last: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)>;
 }
 
-/// The form of an element whose value is a [`Place`].
-const PLACE: u8 = 5;
+/// The form of an element whose value is a [`GeneralElement`].
+const GENERAL: u8 = 5;
 
 /// Bits of the first byte that hold the form. The rest is the length, or [`LONG`].
 const FORM_BITS: u32 = 3;
@@ -58,15 +58,15 @@ const SMALL: usize = 512;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element<'a, S> {
     /// An element with one value. The incarnation made the change.
-    Plain { incarnation: Incarnation, spot: S, value: &'a [u8] },
-    /// Any other element: an encoded [`Place`].
-    Other(Cow<'a, [u8]>),
+    Simple { incarnation: Incarnation, at: S, value: &'a [u8] },
+    /// Any other element: an encoded [`GeneralElement`].
+    General(Cow<'a, [u8]>),
 }
 
-/// The content at one position.
+/// An element with several values, or with a position that is not simple.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(bound(deserialize = "P: Deserialize<'de>"))]
-pub(crate) struct Place<'a, P> {
+pub(crate) struct GeneralElement<'a, P> {
     pub(crate) at: P,
     /// The value that readers see.
     #[serde(borrow)]
@@ -87,71 +87,71 @@ pub(crate) struct Write<'a> {
     pub(crate) dot: Dot,
 }
 
-impl<'a, S: Spot> Element<'a, S> {
+impl<'a, S: SimplePosition> Element<'a, S> {
     /// Returns the element with one value.
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
-            Some(spot) => Self::Plain { incarnation: write.dot.incarnation(), spot, value: write.value },
-            None => Element::of_place(&Place { at, shown: write, others: Vec::new() }),
+            Some(at) => Self::Simple { incarnation: write.dot.incarnation(), at, value: write.value },
+            None => Element::of_general(&GeneralElement { at, shown: write, others: Vec::new() }),
         }
     }
 
     /// Returns the number of bytes that the element takes at most, apart from its position.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Plain { value, .. } => value.len() + 1,
-            Self::Other(place) => place.len() + 1,
+            Self::Simple { value, .. } => value.len() + 1,
+            Self::General(general) => general.len() + 1,
         }
     }
 
     /// Converts the dots into those of another store. Returns `None` if the bytes are damaged.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
-            Self::Plain { incarnation, spot, value } => {
+            Self::Simple { incarnation, at, value } => {
                 let incarnation = name(Dot::new(incarnation, 1)).incarnation();
-                Some(Self::Plain { incarnation, spot, value })
+                Some(Self::Simple { incarnation, at, value })
             }
-            Self::Other(place) => {
-                let mut place: Place<'_, S::Position> = postcard::from_bytes(&place).ok()?;
-                let writes = std::iter::once(&mut place.shown).chain(&mut place.others);
+            Self::General(general) => {
+                let mut general: GeneralElement<'_, S::Position> = postcard::from_bytes(&general).ok()?;
+                let writes = std::iter::once(&mut general.shown).chain(&mut general.others);
                 writes.for_each(|write| write.dot = name(write.dot));
-                Some(Element::of_place(&place))
+                Some(Element::of_general(&general))
             }
         }
     }
 
     pub(crate) fn position(&self) -> S::Position {
         match self {
-            Self::Plain { spot, .. } => (*spot).into(),
-            Self::Other(place) => place_in::<S>(place).at,
+            Self::Simple { at, .. } => (*at).into(),
+            Self::General(general) => decode::<S>(general).at,
         }
     }
 
     pub(crate) fn has_value(&self, wanted: &[u8]) -> bool {
         match self {
-            Self::Plain { value, .. } => *value == wanted,
-            Self::Other(place) => place_in::<S>(place).shown.value == wanted,
+            Self::Simple { value, .. } => *value == wanted,
+            Self::General(general) => decode::<S>(general).shown.value == wanted,
         }
     }
 
     /// Compares the position with another one.
     pub(crate) fn compare(&self, position: &S::Position) -> Ordering {
         match self {
-            Self::Plain { spot, .. } => spot.compare(position),
-            Self::Other(_) => self.position().cmp(position),
+            Self::Simple { at, .. } => at.compare(position),
+            Self::General(_) => self.position().cmp(position),
         }
     }
 
     /// Returns all values.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
         let (shown, others) = match self {
-            Self::Plain { incarnation, spot, value } => {
-                let (number, time) = spot.change();
+            Self::Simple { incarnation, at, value } => {
+                let (number, time) = at.change();
                 let dot = Dot::new(*incarnation, number.clamp(1, Dot::PENDING));
                 (Write { time, value: Bytes::new(value), dot }, Vec::new())
             }
-            Self::Other(place) => {
-                let Place { shown, others, .. } = place_in::<S>(place);
+            Self::General(general) => {
+                let GeneralElement { shown, others, .. } = decode::<S>(general);
                 (shown, others)
             }
         };
@@ -161,51 +161,52 @@ impl<'a, S: Spot> Element<'a, S> {
     /// Returns the values with their times, if the element is a part of a chunk.
     pub(crate) fn values(&self) -> impl Iterator<Item = (u64, &'a [u8])> {
         let (one, several) = match self {
-            Self::Plain { spot, value, .. } => (Some((spot.change().1, *value)), None),
-            Self::Other(Cow::Borrowed(place)) => (None, Some(place_in::<S>(place))),
-            Self::Other(Cow::Owned(_)) => (None, None),
+            Self::Simple { at, value, .. } => (Some((at.change().1, *value)), None),
+            Self::General(Cow::Borrowed(general)) => (None, Some(decode::<S>(general))),
+            Self::General(Cow::Owned(_)) => (None, None),
         };
-        let several = several.into_iter().flat_map(|place| std::iter::once(place.shown).chain(place.others));
+        let several =
+            several.into_iter().flat_map(|general| std::iter::once(general.shown).chain(general.others));
         one.into_iter().chain(several.map(|write| (write.time, &write.value[..])))
     }
 
     /// Returns the value that readers see, if the element is a part of a chunk.
     pub(crate) fn value(self) -> &'a [u8] {
         match self {
-            Self::Plain { value, .. } => value,
-            Self::Other(Cow::Borrowed(place)) => place_in::<S>(place).shown.value,
-            Self::Other(Cow::Owned(_)) => &[],
+            Self::Simple { value, .. } => value,
+            Self::General(Cow::Borrowed(general)) => decode::<S>(general).shown.value,
+            Self::General(Cow::Owned(_)) => &[],
         }
     }
 }
 
-impl<S: Spot> Element<'static, S> {
+impl<S: SimplePosition> Element<'static, S> {
     /// Returns the element with these values, unless there are none.
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
         ordered::sort(&mut writes);
         let shown = writes.pop()?;
-        Some(Self::of_place(&Place { at, shown, others: writes }))
+        Some(Self::of_general(&GeneralElement { at, shown, others: writes }))
     }
 
-    fn of_place(place: &Place<'_, S::Position>) -> Self {
-        let bytes = postcard::to_allocvec(place).expect("a place has no part that cannot be encoded");
-        Self::Other(Cow::Owned(bytes))
+    fn of_general(general: &GeneralElement<'_, S::Position>) -> Self {
+        let bytes = postcard::to_allocvec(general).expect("an element has no part that cannot be encoded");
+        Self::General(Cow::Owned(bytes))
     }
 }
 
-/// Decodes a place that was checked.
-fn place_in<S: Spot>(bytes: &[u8]) -> Place<'_, S::Position> {
-    postcard::from_bytes(bytes).expect("chunks contain only valid places")
+/// Decodes a general element that was checked.
+fn decode<S: SimplePosition>(bytes: &[u8]) -> GeneralElement<'_, S::Position> {
+    postcard::from_bytes(bytes).expect("chunks contain only valid elements")
 }
 
 /// Decodes the elements of a chunk. Ends at invalid bytes.
 #[derive(Clone)]
-pub(crate) struct Elements<'a, S: Spot> {
+pub(crate) struct Elements<'a, S: SimplePosition> {
     rest: &'a [u8],
     last: S::Last,
 }
 
-impl<'a, S: Spot> Elements<'a, S> {
+impl<'a, S: SimplePosition> Elements<'a, S> {
     pub(crate) fn new(chunk: &'a [u8]) -> Self {
         Self { rest: chunk, last: S::Last::default() }
     }
@@ -216,7 +217,7 @@ impl<'a, S: Spot> Elements<'a, S> {
     }
 }
 
-impl<'a, S: Spot> Iterator for Elements<'a, S> {
+impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
     type Item = Element<'a, S>;
 
     #[inline]
@@ -227,7 +228,7 @@ impl<'a, S: Spot> Iterator for Elements<'a, S> {
         if length == usize::from(LONG) {
             length = length.checked_add(usize::try_from(read(&mut self.rest)?).ok()?)?;
         }
-        let spot = if form == PLACE {
+        let at = if form == GENERAL {
             self.last = S::Last::default();
             None
         } else {
@@ -235,20 +236,20 @@ impl<'a, S: Spot> Iterator for Elements<'a, S> {
         };
         let (value, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
-        Some(match spot {
-            Some((incarnation, spot)) => Element::Plain { incarnation, spot, value },
-            None => Element::Other(Cow::Borrowed(value)),
+        Some(match at {
+            Some((incarnation, at)) => Element::Simple { incarnation, at, value },
+            None => Element::General(Cow::Borrowed(value)),
         })
     }
 }
 
 /// Encodes elements one after the other.
-pub(crate) struct Writer<S: Spot> {
+pub(crate) struct Writer<S: SimplePosition> {
     pub(crate) bytes: Vec<u8>,
     last: S::Last,
 }
 
-impl<S: Spot> Writer<S> {
+impl<S: SimplePosition> Writer<S> {
     pub(crate) fn new() -> Self {
         Self::after(Vec::new(), S::Last::default())
     }
@@ -265,8 +266,8 @@ impl<S: Spot> Writer<S> {
 
     pub(crate) fn add(&mut self, element: &Element<'_, S>) {
         let value = match element {
-            Element::Plain { value, .. } => *value,
-            Element::Other(place) => &place[..],
+            Element::Simple { value, .. } => *value,
+            Element::General(general) => &general[..],
         };
         let (head, length) = (self.bytes.len(), value.len());
         let short = u8::try_from(length).map_or(LONG, |length| length.min(LONG));
@@ -274,18 +275,18 @@ impl<S: Spot> Writer<S> {
         if short == LONG {
             write(&mut self.bytes, (length - usize::from(LONG)) as u64);
         }
-        self.bytes[head] |= if let Element::Plain { incarnation, spot, .. } = element {
-            spot.pack(*incarnation, &mut self.last, &mut self.bytes)
+        self.bytes[head] |= if let Element::Simple { incarnation, at, .. } = element {
+            at.pack(*incarnation, &mut self.last, &mut self.bytes)
         } else {
             self.last = S::Last::default();
-            PLACE
+            GENERAL
         };
         self.bytes.extend_from_slice(value);
     }
 }
 
 /// Replaces the elements in a range of places.
-pub(crate) fn replace<S: Spot>(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, S>]) {
+pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, S>]) {
     let mut old = Elements::<S>::new(chunk);
     (0..range.start).for_each(|_| _ = old.next());
     let from = chunk.len() - old.rest.len();
@@ -345,7 +346,7 @@ mod tests {
                 }
             }
             let value = &[b'x'; 300][..*rng.choice(&[0, 5, 30, 31, 32, 300]).unwrap()];
-            Element::Plain { incarnation, spot: step, value }
+            Element::Simple { incarnation, at: step, value }
         });
         elements.collect()
     }
@@ -373,9 +374,9 @@ mod tests {
         let mut chunk = Vec::new();
         let step = |number| Step { time: number / 3, author: 1 << 30, number, index: 0 };
         let elements: Vec<_> = (0..100)
-            .map(|number| Element::Plain {
+            .map(|number| Element::Simple {
                 incarnation: 0,
-                spot: step(number),
+                at: step(number),
                 value: b"20 bytes, and 20 here",
             })
             .collect();

@@ -12,27 +12,27 @@ use std::ops::Range;
 use serde_bytes::Bytes;
 
 use super::block::{BYTES, COPIED, ENTRIES};
-use super::chunk::{Element, Elements, Spot, Write, Writer, replace};
+use super::chunk::{Element, Elements, SimplePosition, Write, Writer, replace};
 use super::container::Container;
 use super::lazy_free::LARGE;
 use super::slab::Slab;
 use crate::causal::{Dot, Incarnations, Sides};
 
 #[derive(Clone)]
-pub(crate) enum Sequence<S: Spot> {
+pub(crate) enum Sequence<S: SimplePosition> {
     /// One chunk.
     Small(Box<[u8]>),
     Large(Box<Chunks<S>>),
 }
 
-impl<S: Spot> Default for Sequence<S> {
+impl<S: SimplePosition> Default for Sequence<S> {
     fn default() -> Self {
         Self::Small(Box::default())
     }
 }
 
 /// Reading.
-impl<S: Spot> Sequence<S> {
+impl<S: SimplePosition> Sequence<S> {
     /// Number of elements.
     pub(crate) fn len(&self) -> usize {
         match self {
@@ -183,7 +183,7 @@ impl<S: Spot> Sequence<S> {
 }
 
 /// Changes.
-impl<S: Spot> Sequence<S> {
+impl<S: SimplePosition> Sequence<S> {
     /// Adds elements in the order of their positions.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
         let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
@@ -322,7 +322,7 @@ impl<S: Spot> Sequence<S> {
     }
 }
 
-impl<S: Spot> Container for Sequence<S> {
+impl<S: SimplePosition> Container for Sequence<S> {
     /// Chunks.
     type Image<'a> = Vec<&'a Bytes>;
 
@@ -410,7 +410,7 @@ impl<S: Spot> Container for Sequence<S> {
 
 /// The chunks of a large list or stream.
 #[derive(Clone)]
-pub(crate) struct Chunks<S: Spot> {
+pub(crate) struct Chunks<S: SimplePosition> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
     chunks: Slab<Vec<u8>>,
     /// The cells of the chunks, each with the number of its elements, in order.
@@ -422,12 +422,12 @@ pub(crate) struct Chunks<S: Spot> {
 }
 
 /// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
-fn has_room<S: Spot>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool {
+fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool {
     let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
     new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
 }
 
-impl<S: Spot> Chunks<S> {
+impl<S: SimplePosition> Chunks<S> {
     fn of(chunk: Vec<u8>, count: usize) -> Self {
         let mut large = Self { chunks: Slab::default(), order: VecDeque::new(), len: 0, last: None };
         if count > 0 {
@@ -469,12 +469,12 @@ impl<S: Spot> Chunks<S> {
         let last = self.last.or_else(|| {
             let mut elements = Elements::new(chunk);
             match elements.by_ref().last() {
-                Some(Element::Plain { spot, .. }) => Some((spot, elements.end())),
+                Some(Element::Simple { at, .. }) => Some((at, elements.end())),
                 _ => None,
             }
         });
-        let Some((spot, last)) = last.filter(|_| has_room(chunk, *count, elements)) else { return false };
-        if elements[0].compare(&spot.into()).is_le() {
+        let Some((at, last)) = last.filter(|_| has_room(chunk, *count, elements)) else { return false };
+        if elements[0].compare(&at.into()).is_le() {
             return false;
         }
         let mut writer = Writer::after(std::mem::take(chunk), last);
@@ -482,7 +482,7 @@ impl<S: Spot> Chunks<S> {
             writer.add(element);
         }
         self.last = match elements.last() {
-            Some(Element::Plain { spot, .. }) => Some((*spot, writer.last())),
+            Some(Element::Simple { at, .. }) => Some((*at, writer.last())),
             _ => None,
         };
         *chunk = writer.bytes;

@@ -97,9 +97,9 @@ impl Part for List {
                 let number = if *is_head { -number } else { number };
                 let step =
                     Step { time: *time, author: mark_of(incarnations.id(incarnation)), number, index: 0 };
-                let mut elements = (0..).zip(values).map(|(index, value)| Element::Plain {
+                let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {
                     incarnation,
-                    spot: Step { index, ..step },
+                    at: Step { index, ..step },
                     value,
                 });
                 for _ in 0..values.len().div_ceil(BATCH) {

@@ -8,7 +8,7 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
-use crate::collections::chunk::{Spot, Write};
+use crate::collections::chunk::{SimplePosition, Write};
 use crate::varint::{folded, read, unfolded, write};
 
 /// The position is that of the previous element with the next index.
@@ -67,7 +67,7 @@ impl Step {
     }
 }
 
-impl Spot for Step {
+impl SimplePosition for Step {
     type Position = Position;
     type Last = Option<(Incarnation, Self)>;
 

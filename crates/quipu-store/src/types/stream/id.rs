@@ -10,7 +10,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
-use crate::collections::chunk::{Spot, Write};
+use crate::collections::chunk::{SimplePosition, Write};
 use crate::types::list::position::mark_of;
 use crate::varint::{folded, read, unfolded, write};
 
@@ -140,7 +140,7 @@ impl Before {
     }
 }
 
-impl Spot for Added {
+impl SimplePosition for Added {
     type Position = Id;
     type Last = Before;
 
@@ -220,7 +220,7 @@ pub(crate) struct Arrival {
     pub(crate) number: u64,
 }
 
-impl Spot for Arrival {
+impl SimplePosition for Arrival {
     type Position = Self;
     /// The last one, and its incarnation.
     type Last = (Incarnation, Self);

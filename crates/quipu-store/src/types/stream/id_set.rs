@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::id::Id;
 use crate::causal::Incarnation;
-use crate::collections::chunk::{Element, Spot, Write};
+use crate::collections::chunk::{Element, SimplePosition, Write};
 use crate::collections::{Container, Sequence};
 use crate::varint::{read, write};
 
@@ -15,7 +15,7 @@ pub(super) struct IdSet(Sequence<Id>);
 impl IdSet {
     /// Adds ids. Ascending ones that belong at the same place take little more time than one.
     pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
-        let elements = ids.into_iter().map(|spot| Element::Plain { incarnation: 0, spot, value: &[] });
+        let elements = ids.into_iter().map(|at| Element::Simple { incarnation: 0, at, value: &[] });
         self.0.add(&elements.collect::<Vec<_>>());
     }
 
@@ -47,7 +47,7 @@ const LATER: u8 = 1;
 /// The count is not the next one, which is 0 at a later time. The difference follows.
 const COUNT: u8 = 2;
 
-impl Spot for Id {
+impl SimplePosition for Id {
     type Position = Self;
     type Last = Self;
 
