@@ -13,7 +13,7 @@ use crate::types::hll::sketch_of;
 use crate::types::list::commands::push_elements;
 use crate::types::set::commands::add_members;
 use crate::types::stock::writes::renew_stock;
-use crate::types::stream::PlainStream;
+use crate::types::stream::PortableStream;
 use crate::types::stream::writes::{new_birth, write_stream};
 use crate::types::string::Rule;
 use crate::types::string::writes::write_string;
@@ -67,7 +67,7 @@ fn write_value(store: &mut Store, key: &[u8], value: &Value) {
             let members = members.iter().zip(scores.iter().copied());
             write_scores(store, key, Rule::Set, &members.collect::<Vec<_>>());
         }
-        Value::Stream(stream) => write_stream(store, key, &PlainStream::of_dump(stream, new_birth(store))),
+        Value::Stream(stream) => write_stream(store, key, &PortableStream::of_dump(stream, new_birth(store))),
     }
 }
 

@@ -150,17 +150,17 @@ pub(crate) fn memory_usage(store: &mut Store, args: Arguments<'_>, out: &mut dyn
 }
 
 /// The content that readers see under a key, for `COPY` and `RENAME`.
-pub(crate) struct Plain {
-    value: PlainValue,
+pub(crate) struct PortableKey {
+    value: PortableValue,
     expiry: u64,
 }
 
-enum PlainValue {
+enum PortableValue {
     String(Vec<u8>),
     Other(AnyPart),
 }
 
-impl Plain {
+impl PortableKey {
     pub(crate) fn of(store: &Store, key: &[u8]) -> Option<Self> {
         let content = store.get(key)?;
         let part = match content {
@@ -172,8 +172,8 @@ impl Plain {
             Content::Object(object) => object.shown_part().cloned(),
         };
         let value = match part {
-            Some(part) => PlainValue::Other(part),
-            None => PlainValue::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
+            Some(part) => PortableValue::Other(part),
+            None => PortableValue::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
         };
         Some(Self { value, expiry: content.expiry() })
     }
@@ -182,8 +182,8 @@ impl Plain {
     pub(crate) fn write_to(&self, store: &mut Store, key: &[u8]) {
         store.empty(key);
         match &self.value {
-            PlainValue::String(value) => write_string(store, key, value, false),
-            PlainValue::Other(part) => write_part_to(store, key, part),
+            PortableValue::String(value) => write_string(store, key, value, false),
+            PortableValue::Other(part) => write_part_to(store, key, part),
         }
         renew_stock(store, key);
         if self.expiry != NEVER {
@@ -209,7 +209,7 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
         AnyPart::List(list) => {
             push_elements(store, key, false, &list.range(0..usize::MAX).collect::<Vec<_>>());
         }
-        AnyPart::Stream(stream) => write_stream(store, key, &stream.plain()),
+        AnyPart::Stream(stream) => write_stream(store, key, &stream.portable()),
         AnyPart::Ids(_) => {}
         #[cfg(test)]
         AnyPart::Notes(notes) => crate::types::tests::write_notes(store, key, notes),
@@ -218,7 +218,7 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
 pub(crate) fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
-    Plain::of(store, from).map(|content| content.write_to(store, to)).is_some()
+    PortableKey::of(store, from).map(|content| content.write_to(store, to)).is_some()
 }
 
 /// Moves the content of a key to another one. Returns false if there is none.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quipu_lua::{Call, Error, Host, Value, general};
 use smallvec::SmallVec;
 
-use super::library::{Function, NOT_LOADING, plain};
+use super::library::{Function, NOT_LOADING, coded_error};
 use super::registry::Registry;
 use super::replies::LuaReply;
 use super::{Caller, Gauges};
@@ -83,7 +83,7 @@ impl Host for Context<'_> {
             (Function::SetRepl, _) => return self.set_repl(call),
             (Function::CheckAcl, _) => return self.check_acl(call),
             (Function::Log, _) => return self.log(call),
-            (_, None) => return Err(plain(call, NOT_LOADING)),
+            (_, None) => return Err(coded_error(call, NOT_LOADING)),
             (Function::Register, Some(registry)) => return registry.register(call),
             (Function::Open, Some(registry)) => registry.open(call),
             (Function::Close, Some(registry)) => registry.close(),
@@ -215,11 +215,11 @@ impl<'a> Context<'a> {
 
     fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
         if call.len() != 1 {
-            return Err(plain(call, "ERR redis.setresp() requires one argument."));
+            return Err(coded_error(call, "ERR redis.setresp() requires one argument."));
         }
         let version = integer(call.get(0));
         if !(2..=3).contains(&version) {
-            return Err(plain(call, "ERR RESP version must be 2 or 3."));
+            return Err(coded_error(call, "ERR RESP version must be 2 or 3."));
         }
         self.state.is_resp3 = version == 3;
         Ok(())
@@ -227,21 +227,21 @@ impl<'a> Context<'a> {
 
     fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
         if call.len() != 1 {
-            return Err(plain(call, "ERR redis.set_repl() requires one argument."));
+            return Err(coded_error(call, "ERR redis.set_repl() requires one argument."));
         }
         let targets = integer(call.get(0));
         if !(0..=REPL_ALL.into()).contains(&targets) {
             let text = "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
-            return Err(plain(call, text));
+            return Err(coded_error(call, text));
         }
         self.state.hides_writes = targets != i64::from(REPL_ALL);
         Ok(())
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        let args = args(call).map_err(|problem| plain(call, problem))?;
+        let args = args(call).map_err(|problem| coded_error(call, problem))?;
         let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
-        let unknown = || plain(call, "ERR Invalid command passed to redis.acl_check_cmd()");
+        let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
         let is_allowed = self.caller.allows(&args).ok_or_else(unknown)?;
         call.give(is_allowed);
         Ok(())
@@ -249,13 +249,13 @@ impl<'a> Context<'a> {
 
     fn log(&mut self, call: &Call<'_>) -> Result<(), Error> {
         if call.len() < 2 {
-            return Err(plain(call, "ERR redis.log() requires two arguments or more."));
+            return Err(coded_error(call, "ERR redis.log() requires two arguments or more."));
         }
         if call.get(0).to_number().is_none() {
-            return Err(plain(call, "ERR First argument must be a number (log level)."));
+            return Err(coded_error(call, "ERR First argument must be a number (log level)."));
         }
         let level = u8::try_from(integer(call.get(0))).ok().filter(|level| *level < 4);
-        let level = level.ok_or_else(|| plain(call, "ERR Invalid debug level."))?;
+        let level = level.ok_or_else(|| coded_error(call, "ERR Invalid debug level."))?;
         let mut text = Vec::new();
         for part in (1..call.len()).take(MAX_MESSAGE).filter_map(|index| call.get(index).to_bytes()) {
             text.extend((!text.is_empty()).then_some(b' '));

@@ -77,7 +77,7 @@ static FUNCTIONS: &[Native] = &[
     }),
     Native::new("sha1hex", |call| {
         if call.len() != 1 {
-            return Err(plain(call, "ERR wrong number of arguments"));
+            return Err(coded_error(call, "ERR wrong number of arguments"));
         }
         let text = call.get(0).to_bytes().unwrap_or_default();
         call.spend(HASHING * (text.len() + 64));
@@ -146,7 +146,7 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
 }
 
 /// Returns an error with a code, as commands raise it.
-pub(super) fn plain(call: &Call<'_>, text: &str) -> Error {
+pub(super) fn coded_error(call: &Call<'_>, text: &str) -> Error {
     Error::new(text_field(&call.maker(), b"err", text.as_bytes()))
 }
 
@@ -154,7 +154,7 @@ pub(super) fn plain(call: &Call<'_>, text: &str) -> Error {
 fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
     match call.get(0) {
         Value::Text(text) if call.len() == 1 => Ok(text.bytes().to_vec()),
-        _ => Err(plain(call, "ERR wrong number or type of arguments")),
+        _ => Err(coded_error(call, "ERR wrong number or type of arguments")),
     }
 }
 

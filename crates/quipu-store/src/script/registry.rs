@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_lua::{Call, Error, Table, Value};
 
 use super::functions::{NAME, is_name};
-use super::library::{NOT_LOADING, plain};
+use super::library::{NOT_LOADING, coded_error};
 use crate::store::scripts::{LibraryFunction, bit_of};
 
 /// Maximum number of bytes of the names and descriptions of a library's functions.
@@ -67,8 +67,8 @@ impl Registry {
 
     /// Runs `redis.register_function`.
     pub(super) fn register(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        let fail = |text: &str| plain(call, &format!("ERR {text}"));
-        let callbacks = self.callbacks.as_ref().ok_or_else(|| plain(call, NOT_LOADING))?;
+        let fail = |text: &str| coded_error(call, &format!("ERR {text}"));
+        let callbacks = self.callbacks.as_ref().ok_or_else(|| coded_error(call, NOT_LOADING))?;
         let (function, callback) = match (call.len(), call.get(0)) {
             (1, Value::Table(options)) => named(call, options).map_err(|text| fail(&text))?,
             (1, _) => {

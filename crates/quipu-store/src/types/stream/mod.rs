@@ -37,7 +37,7 @@ use authors::Authors;
 use groups::{GroupChange, Groups};
 use id::{Added, Arrival, Id};
 use names::Names;
-pub(crate) use portable::PlainStream;
+pub(crate) use portable::PortableStream;
 
 /// The number of entries that `MAXLEN ~` and `MINID ~` remove together, as in Redis with its default settings.
 pub(crate) const STREAM_NODE: usize = 100;

@@ -5,16 +5,16 @@ use super::id::{Arrival, Id};
 use super::{Stream, StreamEntry};
 use crate::collections::Container;
 
-pub(crate) struct PlainStream<'a> {
+pub(crate) struct PortableStream<'a> {
     /// The entries in the order of their arrival, with which the places of the groups stay: names and values by turns.
     pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
     pub(super) last: Id,
     pub(super) added: u64,
     pub(super) removed: Id,
-    pub(super) groups: Vec<PlainGroup<'a>>,
+    pub(super) groups: Vec<PortableGroup<'a>>,
 }
 
-pub(super) struct PlainGroup<'a> {
+pub(super) struct PortableGroup<'a> {
     pub(super) name: &'a [u8],
     pub(super) birth: u64,
     /// The number of entries up to the place of the group.
@@ -29,7 +29,7 @@ pub(super) struct PlainGroup<'a> {
 }
 
 impl Stream {
-    pub(crate) fn plain(&self) -> PlainStream<'_> {
+    pub(crate) fn portable(&self) -> PortableStream<'_> {
         let (mut entries, mut places) = (Vec::new(), Vec::new());
         for (place, entry) in self.elements_after(Arrival::default()) {
             let StreamEntry { id, texts } = self.entry(&entry);
@@ -39,7 +39,7 @@ impl Stream {
         let groups = self.groups.all().map(|group| {
             let start = self.start_of(group);
             let pending = group.pending.from(Id::MIN).map(|one| (one.consumer, one.time, one.id, one.count));
-            PlainGroup {
+            PortableGroup {
                 name: &group.name,
                 birth: group.birth,
                 delivered: places.partition_point(|place| *place <= start),
@@ -51,7 +51,7 @@ impl Stream {
             }
         });
         let (added, removed) = self.history();
-        PlainStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
+        PortableStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
 
     /// Returns the stream for a dump.
@@ -96,7 +96,7 @@ impl Stream {
     }
 }
 
-impl<'a> PlainStream<'a> {
+impl<'a> PortableStream<'a> {
     /// Returns the stream of a dump, whose groups get this birth.
     pub(crate) fn of_dump(dump: &'a quipu_rdb::Stream, birth: u64) -> Self {
         let mut texts = dump.texts.iter();
@@ -112,7 +112,7 @@ impl<'a> PlainStream<'a> {
             let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
             let pending =
                 group.pending.iter().map(|one| (name(one.consumer), one.time, id(one.id), one.count));
-            PlainGroup {
+            PortableGroup {
                 name: &group.name,
                 birth,
                 delivered: entries.partition_point(|(id, _)| *id <= place),

@@ -5,7 +5,7 @@ use serde_bytes::Bytes;
 use super::StreamChange;
 use super::groups::{GroupChange, Progress};
 use super::id::{Id, site_mark};
-use super::portable::PlainStream;
+use super::portable::PortableStream;
 use crate::store::Store;
 use crate::types::{AnyChange, Change};
 
@@ -48,7 +48,7 @@ pub(crate) fn mark_of_ids(store: &Store) -> u64 {
 }
 
 /// Writes a whole stream under a key without content.
-pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PlainStream<'_>) {
+pub(crate) fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
     let mut numbers = vec![store.last_number()];
     for (id, texts) in &stream.entries {
         add_entry(store, key, *id, texts);
