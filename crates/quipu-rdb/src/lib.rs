@@ -17,26 +17,26 @@
 //!
 //! # Code map
 //! - `dump.rs`: what `DUMP` returns: a value, or libraries. `checksum.rs`: its checksum.
-//! - `value.rs`, `stream.rs`, `sketch.rs`: the value of a key. `packs.rs`: the compact forms of small collections. `write.rs`:
+//! - `value.rs`, `stream.rs`, `hll.rs`: the value of a key. `packs.rs`: the compact forms of small collections. `write.rs`:
 //!   writing files and streams.
 //! - `text.rs`: lengths and texts.
 //! - `input.rs`: files and connections, and the commands in them. `reader.rs`: RDB files.
 
 mod checksum;
 mod dump;
+mod hll;
 mod input;
 mod packs;
 mod reader;
-mod sketch;
 mod stream;
 mod text;
 mod value;
 mod write;
 
 pub use dump::{libraries, open_dump, seal_dump, seal_libraries};
+pub use hll::{REGISTERS, hash_for_hll, read_hll, write_hll};
 pub use input::{Error, Input};
 pub use reader::{Item, Piece, Reader};
-pub use sketch::{REGISTERS, hash_for_sketch, read_sketch, write_sketch};
 pub use stream::{Group, Id, Pending, Stream};
 pub use text::{put_number, put_text};
 pub use value::{Texts, VALKEY, Value, mark};

@@ -2,14 +2,14 @@
 //!
 //! `RESTORE` reads what Redis since 6.2 and Valkey have dumped. A dump has the simplest forms of Redis 7.0, which can restore it.
 
-use quipu_rdb::{Value, open_dump, read_sketch, seal_dump};
+use quipu_rdb::{Value, open_dump, read_hll, seal_dump};
 
 use crate::format::{LISTS, SCORES, STREAMS};
 use crate::keyspace::put_content;
 use crate::protocol::{Arguments, Failure, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 use crate::types::hll::commands::add_registers;
-use crate::types::hll::sketch_of;
+use crate::types::hll::hll_of;
 use crate::types::list::commands::push_elements;
 use crate::types::set::commands::add_members;
 use crate::types::stock::writes::renew_stock;
@@ -50,8 +50,8 @@ fn check_value(store: &Store, value: &Value) -> Result {
 /// Writes a value under a key without content.
 fn write_value(store: &mut Store, key: &[u8], value: &Value) {
     match value {
-        Value::String(text) => match read_sketch(text) {
-            Some(ranks) => add_registers(store, key, &sketch_of(&ranks)),
+        Value::String(text) => match read_hll(text) {
+            Some(ranks) => add_registers(store, key, &hll_of(&ranks)),
             None => write_string(store, key, text, false),
         },
         Value::List(elements) => push_elements(store, key, false, &elements.iter().collect::<Vec<_>>()),

@@ -202,7 +202,7 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
             }
         }
         AnyPart::Set(set) => add_members(store, key, &set.names().collect::<Vec<_>>()),
-        AnyPart::Sketch(shares) => add_registers(store, key, &shares.union()),
+        AnyPart::Hll(shares) => add_registers(store, key, &shares.union()),
         AnyPart::SortedSet(set) => {
             write_scores(store, key, Rule::Set, &set.range(0..usize::MAX).collect::<Vec<_>>());
         }

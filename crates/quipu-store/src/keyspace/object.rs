@@ -20,7 +20,7 @@ use crate::types::counter::tally::Packed;
 use crate::types::string::value::clock;
 use crate::types::string::{Bits, Scalar, Tallies};
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Change, Fields, Kind, Members, Part, Parts, Shares,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Change, Fields, HllShares, Kind, Members, Part, Parts,
     Target, Typed,
 };
 
@@ -53,7 +53,7 @@ pub(crate) struct Image<'a> {
     #[serde(borrow)]
     pub(crate) members: <Members as Container>::Image<'a>,
     #[serde(borrow)]
-    pub(crate) sketches: <Shares as Container>::Image<'a>,
+    pub(crate) hlls: <HllShares as Container>::Image<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
@@ -221,11 +221,11 @@ impl Object {
             }
             Change::Add { members, .. } => self.add_members(members, author, env),
             Change::Remove { members, .. } => self.remove_members(members, author),
-            Change::Sketch { registers, .. } => {
+            Change::Hll { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
                 let mark = self.expiries.mark_of(author.dot.incarnation());
                 self.change_parts(env, |parts| {
-                    parts.get_mut::<Shares>(env.seed).add(author.dot, &registers, mark);
+                    parts.get_mut::<HllShares>(env.seed).add(author.dot, &registers, mark);
                 });
             }
             _ => self.apply_newer(change, author, env),
@@ -349,7 +349,7 @@ impl Object {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
             fields: self.part::<Fields>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
             members: self.part::<Members>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
-            sketches: self.part::<Shares>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
+            hlls: self.part::<HllShares>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
             expiries: rest.into_iter().flat_map(|all| all.expiries.iter().map(untimed)).collect(),
         }
     }
@@ -360,7 +360,7 @@ impl Object {
         cells: &Range<u32>,
         incarnations: &Incarnations,
     ) -> Option<MoreImage<'_>> {
-        let newer = self.parts.iter().filter(|part| part.kind() > Kind::Sketch);
+        let newer = self.parts.iter().filter(|part| part.kind() > Kind::Hll);
         let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
         let is_first = cells.start == 0;
         let follows = |one: &Expiry| one.since == self.default_since(one.dot, incarnations);
@@ -388,7 +388,7 @@ impl Object {
         name: &impl Fn(Dot) -> Dot,
         env: Env<'_>,
     ) {
-        let Image { scalar, fields, members, sketches, expiries } = image;
+        let Image { scalar, fields, members, hlls, expiries } = image;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
@@ -401,8 +401,8 @@ impl Object {
         }
         let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
         let members = (!members.is_empty()).then_some(AnySnapshot::Set(members));
-        let sketches = (!sketches.is_empty()).then_some(AnySnapshot::Sketch(sketches));
-        for part in fields.into_iter().chain(members).chain(sketches) {
+        let hlls = (!hlls.is_empty()).then_some(AnySnapshot::Hll(hlls));
+        for part in fields.into_iter().chain(members).chain(hlls) {
             self.parts.restore(part, name, env.seed);
         }
         if let Some(MoreImage { parts, expired, bits: [bits, old_bits], .. }) = more {

@@ -4,7 +4,7 @@ use quipu_rdb::{mark, put_number, put_text};
 
 use super::content::Content;
 use crate::causal::Incarnations;
-use crate::types::{Fields, Kind, List, Members, Shares, SortedSet, Stream};
+use crate::types::{Fields, HllShares, Kind, List, Members, SortedSet, Stream};
 
 /// Adds the mark of a type, the key if a file needs it there, and the content as readers see it.
 pub(crate) fn put_content(
@@ -57,7 +57,7 @@ pub(crate) fn put_content(
             content.part::<Stream>().map(Stream::dumped).unwrap_or_default().write_to(bytes);
         }
         Some(_) => {
-            put_text(bytes, &content.part::<Shares>().map(Shares::to_bytes).unwrap_or_default());
+            put_text(bytes, &content.part::<HllShares>().map(HllShares::to_bytes).unwrap_or_default());
         }
     }
 }

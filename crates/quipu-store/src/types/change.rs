@@ -22,7 +22,7 @@ pub(crate) enum Change<'a> {
         total: Number,
         by: Number,
     },
-    /// The author drops its part of a sketch, which others have removed.
+    /// The author drops its part of an HLL, which others have removed.
     DropOwn { key: &'a Bytes },
     /// Writes a value in place of everything that the author had seen under the key or field. Unless `keeps_expiry` is
     /// set, the key then has no expiry.
@@ -55,8 +55,8 @@ pub(crate) enum Change<'a> {
     },
     /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
     Expire { key: &'a Bytes, expiry: u64 },
-    /// Adds registers to the author's part of a sketch.
-    Sketch { key: &'a Bytes, registers: &'a Bytes },
+    /// Adds registers to the author's part of an HLL.
+    Hll { key: &'a Bytes, registers: &'a Bytes },
     /// Replaces the increments of earlier incarnations of the author's site by their sum. `last` is one of these increments, and had seen
     /// all others.
     Fold {
@@ -66,7 +66,7 @@ pub(crate) enum Change<'a> {
         total: Number,
         seen: SeenSums<'a>,
     },
-    /// Changes the part of one type. Format 5 adds this kind, and types after sketches need no other.
+    /// Changes the part of one type. Format 5 adds this kind, and types after HLLs need no other.
     Part {
         key: &'a Bytes,
         #[serde(borrow)]
@@ -227,11 +227,11 @@ impl Change<'_> {
 
     /// Returns true if the change can add a value. Removals and expiries add none.
     pub(crate) fn writes(&self) -> bool {
-        use Change::{Add, Increment, Part, Patch, Sketch, Write};
+        use Change::{Add, Hll, Increment, Part, Patch, Write};
         match self {
             Part { change, .. } => change.adds(),
             Self::Bit { digit, .. } => *digit != Digit::Zero,
-            _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Sketch { .. } | Patch { .. }),
+            _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
         }
     }
 
@@ -282,7 +282,7 @@ impl Change<'_> {
             | Self::Add { key, .. }
             | Self::Remove { key, .. }
             | Self::Expire { key, .. }
-            | Self::Sketch { key, .. }
+            | Self::Hll { key, .. }
             | Self::Patch { key, .. }
             | Self::Value { key, .. }
             | Self::Part { key, .. }

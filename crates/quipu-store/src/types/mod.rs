@@ -37,7 +37,7 @@ use change::FieldSum;
 pub(crate) use change::{Change, Target};
 pub(crate) use counter::ids::Ids;
 pub(crate) use hash::Fields;
-pub(crate) use hll::Shares;
+pub(crate) use hll::HllShares;
 pub(crate) use list::List;
 pub(crate) use parts::{Parts, Typed};
 pub(crate) use set::Members;
@@ -49,7 +49,7 @@ pub(crate) use zset::SortedSet;
 parts::types! {
     Hash(Fields) = "hash",
     Set(Members) = "set",
-    Sketch(Shares) = "string",
+    Hll(HllShares) = "string",
     SortedSet(SortedSet) = "zset",
     List(List) = "list",
     Stream(Stream) = "stream",

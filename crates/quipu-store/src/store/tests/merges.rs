@@ -41,7 +41,7 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             let (key, is_same) = (String::from_utf8_lossy(name), merged.get(name) == replayed.get(name));
             (keys, inexact) = (keys + 1, inexact + u32::from(!is_same));
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
-            // The same holds for a sketch that a flush has removed.
+            // The same holds for an HLL that a flush has removed.
             let is_close = without_sums(ours) == without_sums(theirs)
                 || ours.is_some_and(|dump| dump.contains("Sketch"))
                     && story.iter().any(|line| line.contains("FLUSHALL"));
@@ -59,7 +59,7 @@ fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
     pass(&mut paris, &mut tokyo);
     call(&mut tokyo, "FLUSHALL");
     call(&mut paris, "PFADD p new");
-    // Tokyo's share of the sketch begins with this addition, and that of paris with the first.
+    // Tokyo's share of the HLL begins with this addition, and that of paris with the first.
     pass(&mut paris, &mut tokyo);
     for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
         let mut merged = restored(one, "copy", 1);

@@ -1,10 +1,10 @@
-//! `HyperLogLog`: estimates the number of distinct elements. Merging the sketches of all sites adds no error.
+//! `HyperLogLog`: estimates the number of distinct elements. Merging the HLLs of all sites adds no error.
 
 use quipu_crdt::{Lattice, wire};
-use quipu_rdb::{hash_for_sketch, read_sketch};
+use quipu_rdb::{hash_for_hll, read_hll};
 use serde_bytes::Bytes;
 
-use super::{Shares, Sketch, sketch_of};
+use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Arguments, Failure, OK, Output, Result, reply};
@@ -13,29 +13,29 @@ use crate::types::{Change, Kind};
 
 const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
-/// Returns the sketch under a key.
-fn sketch(store: &Store, key: &[u8]) -> Result<Option<Sketch>> {
-    match sketch_in_string(store, key)? {
-        None => Ok(store.part(key)?.map(Shares::union)),
+/// Returns the HLL under a key.
+fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
+    match hll_in_string(store, key)? {
+        None => Ok(store.part(key)?.map(HllShares::union)),
         found => Ok(found),
     }
 }
 
-/// Returns the sketch if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
-fn sketch_in_string(store: &Store, key: &[u8]) -> Result<Option<Sketch>> {
+/// Returns the HLL if the key has the bytes of one, which a tool has copied with `GET` and `SET`.
+fn hll_in_string(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     if store.get(key).and_then(Content::kind) != Some(Kind::String) {
         return Ok(None);
     }
-    let ranks = store.string(key)?.and_then(|string| read_sketch(&string));
-    ranks.map(|ranks| Some(sketch_of(&ranks))).ok_or(WRONG_TYPE)
+    let ranks = store.string(key)?.and_then(|string| read_hll(&string));
+    ranks.map(|ranks| Some(hll_of(&ranks))).ok_or(WRONG_TYPE)
 }
 
-/// Prepares a key for registers. A sketch that was copied as a string begins anew, with its registers and its expiry.
-fn open_sketch(store: &mut Store, key: &[u8]) -> Result {
-    if let Some(sketch) = sketch_in_string(store, key)? {
+/// Prepares a key for registers. An HLL that was copied as a string begins anew, with its registers and its expiry.
+fn open_hll(store: &mut Store, key: &[u8]) -> Result {
+    if let Some(hll) = hll_in_string(store, key)? {
         let expiry = store.get(key).map_or(NEVER, Content::expiry);
         store.empty(key);
-        add_registers(store, key, &sketch);
+        add_registers(store, key, &hll);
         if expiry != NEVER {
             store.set_expiry(key, expiry);
         }
@@ -44,20 +44,20 @@ fn open_sketch(store: &mut Store, key: &[u8]) -> Result {
 }
 
 pub(crate) fn pfadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    open_sketch(store, args[0])?;
-    let known = store.part::<Shares>(args[0])?;
-    // With the hash of Redis, a sketch can move there and back while elements are added.
+    open_hll(store, args[0])?;
+    let known = store.part::<HllShares>(args[0])?;
+    // With the hash of Redis, an HLL can move there and back while elements are added.
     let is_earlier =
-        store.format() < TIMED || known.is_some_and(|sketch| sketch.has_earlier_hash(&store.incarnations));
-    let mut registers = Sketch::default();
+        store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.incarnations));
+    let mut registers = Hll::default();
     for element in &args[1..] {
-        let mut one = Sketch::default();
+        let mut one = Hll::default();
         if is_earlier {
             one.add(element);
         } else {
-            one.add_hash(hash_for_sketch(element));
+            one.add_hash(hash_for_hll(element));
         }
-        if !known.is_some_and(|sketch| sketch.has_register(&one)) {
+        if !known.is_some_and(|hll| hll.has_register(&one)) {
             registers.join(&one);
         }
     }
@@ -69,12 +69,12 @@ pub(crate) fn pfadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, changes)
 }
 
-fn union(store: &Store, keys: &[&[u8]]) -> Result<Sketch> {
-    let mut union = Sketch::default();
+fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {
+    let mut union = Hll::default();
     for key in keys {
-        match sketch(store, key)? {
+        match hll(store, key)? {
             Some(first) if union.is_bottom() => union = first,
-            Some(sketch) => union.join(&sketch),
+            Some(hll) => union.join(&hll),
             None => {}
         }
     }
@@ -87,16 +87,16 @@ pub(crate) fn pfcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 
 pub(crate) fn pfmerge(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let union = union(store, args)?;
-    open_sketch(store, args[0])?;
+    open_hll(store, args[0])?;
     store.refresh(args[0]);
     add_registers(store, args[0], &union);
     reply(out, OK)
 }
 
-/// Adds registers to the sketch under a key.
-pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Sketch) {
+/// Adds registers to the HLL under a key.
+pub(crate) fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     let registers = wire::encode(registers);
-    store.change(&Change::Sketch { key: Bytes::new(key), registers: Bytes::new(&registers) });
+    store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });
 }
 
 #[cfg(test)]
@@ -105,7 +105,7 @@ mod tests {
     use crate::testing::{call, say, store};
 
     #[test]
-    fn a_sketch_is_copied_as_a_string() {
+    fn an_hll_is_copied_as_a_string() {
         let mut store = store("paris", 1);
         store.set_time(1_000_000);
         say(&mut store, "PFADD k a b");

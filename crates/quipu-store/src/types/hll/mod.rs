@@ -1,4 +1,4 @@
-//! Sketches, which estimate the number of distinct elements.
+//! `HyperLogLog` sketches (HLLs), which estimate the number of distinct elements.
 //!
 //! Each incarnation adds to a share of its own. Registers cannot be taken apart, so a removal that has not seen all of a share
 //! removes nothing of it. Only its own incarnation can drop a removed share, because that incarnation may still add to it.
@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use quipu_crdt::{HyperLogLog, Lattice, wire};
-use quipu_rdb::write_sketch;
+use quipu_rdb::write_hll;
 use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
@@ -18,8 +18,8 @@ use super::{ApplyContext, NoChange, Part, is_behind, overlap};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Known, Sides};
 use crate::collections::Container;
 
-/// The sketch of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
-pub(crate) type Sketch = HyperLogLog<14>;
+/// The HLL of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
+pub(crate) type Hll = HyperLogLog<14>;
 
 /// Size of a share in a snapshot, in bytes.
 const SHARE: usize = 12_288;
@@ -27,39 +27,39 @@ const SHARE: usize = 12_288;
 /// Bits of a hash after those that select the register.
 const BITS: u32 = 50;
 
-/// Returns a sketch with the ranks of a dump.
-pub(crate) fn sketch_of(ranks: &[u8]) -> Sketch {
-    let mut sketch = Sketch::default();
+/// Returns an HLL with the ranks of a dump.
+pub(crate) fn hll_of(ranks: &[u8]) -> Hll {
+    let mut hll = Hll::default();
     for (register, rank) in (0..).zip(ranks).filter(|(_, rank)| **rank > 0) {
         // A hash that raises the register to this rank.
         let first = BITS.checked_sub((*rank).into()).map_or(0, |bit| 1 << bit);
-        sketch.add_hash(register << BITS | first);
+        hll.add_hash(register << BITS | first);
     }
-    sketch
+    hll
 }
 
-/// The shares of all incarnations that have added to a sketch.
+/// The shares of all incarnations that have added to an HLL.
 #[derive(Clone)]
-pub(crate) struct Shares(Vec<Share>);
+pub(crate) struct HllShares(Vec<HllShare>);
 
 /// The registers that one incarnation has added.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct Share {
+pub(crate) struct HllShare {
     /// Number of the first addition.
     first: u64,
     last: Dot,
     /// The number up to which others have removed the share.
     removed: u64,
-    registers: Sketch,
+    registers: Hll,
 }
 
-impl Share {
+impl HllShare {
     const fn is_alive(&self) -> bool {
         self.last.number() > self.removed
     }
 
     /// Returns what remains after the removals of a store that knows at most as many additions of this share.
-    fn merged(&self, other: &Shares, known: &Known) -> Option<Self> {
+    fn merged(&self, other: &HllShares, known: &Known) -> Option<Self> {
         // After a flush, a share begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         match other.0.iter().find(overlaps) {
@@ -69,9 +69,9 @@ impl Share {
     }
 }
 
-impl Shares {
+impl HllShares {
     /// Adds registers to the share of the change's incarnation. If that has nothing after `mark`, a new share begins.
-    pub(crate) fn add(&mut self, dot: Dot, registers: &Sketch, mark: u64) {
+    pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
         let own = self.0.iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
         match own.max_by_key(|share| share.last) {
             Some(share) if share.last.number() > dot.number() => {}
@@ -82,21 +82,21 @@ impl Shares {
             _ => {
                 let first = dot.number();
                 let registers = registers.clone();
-                self.0.push(Share { first, last: dot, removed: 0, registers });
+                self.0.push(HllShare { first, last: dot, removed: 0, registers });
             }
         }
     }
 
     /// Returns the union of all shares that are not removed.
-    pub(crate) fn union(&self) -> Sketch {
-        let mut union = Sketch::default();
+    pub(crate) fn union(&self) -> Hll {
+        let mut union = Hll::default();
         self.0.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));
         union
     }
 
     /// Returns the union in the form of Redis.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        write_sketch(&self.union().ranks().collect::<Vec<_>>())
+        write_hll(&self.union().ranks().collect::<Vec<_>>())
     }
 
     /// Returns true if elements were added before format 5, with another hash.
@@ -107,13 +107,13 @@ impl Shares {
         })
     }
 
-    /// Returns true if the union has the register of `one`, a sketch of a single element.
-    pub(crate) fn has_register(&self, one: &Sketch) -> bool {
+    /// Returns true if the union has the register of `one`, an HLL of a single element.
+    pub(crate) fn has_register(&self, one: &Hll) -> bool {
         self.0.iter().any(|share| share.is_alive() && share.registers.includes(one))
     }
 }
 
-impl Part for Shares {
+impl Part for HllShares {
     type Change<'a> = NoChange;
 
     fn apply(&mut self, change: &NoChange, _: &ApplyContext<'_>) {
@@ -153,13 +153,13 @@ impl Part for Shares {
     #[cfg(test)]
     fn dump(&self, incarnations: &Incarnations) -> String {
         let share =
-            |share: &Share| (incarnations.wire_id(share.last), share.removed, share.registers.value());
+            |share: &HllShare| (incarnations.wire_id(share.last), share.removed, share.registers.value());
         format!("{:?}", super::sorted(self.0.iter().map(share)))
     }
 }
 
-impl Container for Shares {
-    type Image<'a> = Cow<'a, [Share]>;
+impl Container for HllShares {
+    type Image<'a> = Cow<'a, [HllShare]>;
 
     fn new(_: u64) -> Self {
         Self(Vec::new())
@@ -175,7 +175,7 @@ impl Container for Shares {
 
     fn join(&mut self, other: Self) {
         for share in other.0 {
-            let is_same = |known: &&mut Share| {
+            let is_same = |known: &&mut HllShare| {
                 (known.last.incarnation(), known.first) == (share.last.incarnation(), share.first)
             };
             match self.0.iter_mut().find(is_same) {
@@ -191,7 +191,7 @@ impl Container for Shares {
     }
 
     fn is_shown(&self) -> bool {
-        self.0.iter().any(Share::is_alive)
+        self.0.iter().any(HllShare::is_alive)
     }
 
     /// All shares are in cell 0.
@@ -208,12 +208,12 @@ impl Container for Shares {
     }
 
     fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
-        let renamed = |share: Share| Share { last: name(share.last), ..share };
+        let renamed = |share: HllShare| HllShare { last: name(share.last), ..share };
         self.0.extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
-        let is_behind = |share: &&Share| is_behind(share.last, sides);
+        let is_behind = |share: &&HllShare| is_behind(share.last, sides);
         let ours = self.0.iter().filter(|share| !is_behind(share));
         let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));
         let theirs = other.0.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));

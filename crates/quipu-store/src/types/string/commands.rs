@@ -16,22 +16,22 @@ use crate::protocol::{
     index_range, integer, is, reply, unsigned,
 };
 use crate::store::Store;
-use crate::types::Shares;
+use crate::types::HllShares;
 use crate::types::counter::tally::Packed;
 
 /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
-fn string_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
+fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
-        Err(_) if let Ok(Some(sketch)) = store.part::<Shares>(key) => Ok(Some(Cow::Owned(sketch.to_bytes()))),
+        Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => Ok(Some(Cow::Owned(hll.to_bytes()))),
         string => string,
     }
 }
 
 /// Returns a string or a `HyperLogLog`, for readers of its length or of a range. A missing key has an empty string.
-fn text_or_sketch<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
+fn text_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
     match string_text(store, key) {
         Ok(text) => Ok(text.unwrap_or_default()),
-        Err(_) => Ok(Text::Whole(string_or_sketch(store, key)?.unwrap_or_default())),
+        Err(_) => Ok(Text::Whole(string_or_hll(store, key)?.unwrap_or_default())),
     }
 }
 
@@ -44,7 +44,7 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
             let sum: i64 = tallies.iter().map(Packed::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
         }
-        Some(_) => string_or_sketch(store, key)?.write_to(out),
+        Some(_) => string_or_hll(store, key)?.write_to(out),
     }
     Ok(())
 }
@@ -67,7 +67,7 @@ pub(crate) fn mget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 pub(crate) fn strlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply(out, text_or_sketch(store, args[0])?.len())
+    reply(out, text_or_hll(store, args[0])?.len())
 }
 
 /// Options of `SET` and `GETEX`.
@@ -136,7 +136,7 @@ pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
     let options = SetOptions::parse(&args[2..], true)?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
-    let old = if options.answers_old { string_or_sketch(store, key)?.map(Cow::into_owned) } else { None };
+    let old = if options.answers_old { string_or_hll(store, key)?.map(Cow::into_owned) } else { None };
     let allowed = !(options.if_missing && is_there || options.if_there && !is_there);
     if allowed {
         store.refresh(key);
@@ -181,13 +181,13 @@ pub(crate) fn setex(
 }
 
 pub(crate) fn getset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = string_or_sketch(store, args[0])?.map(Cow::into_owned);
+    let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
     reply(out, old)
 }
 
 pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let old = string_or_sketch(store, args[0])?.map(Cow::into_owned);
+    let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.clear(args[0]);
     }
@@ -196,7 +196,7 @@ pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 
 pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let options = SetOptions::parse(&args[1..], false)?;
-    let value = string_or_sketch(store, args[0])?.map(Cow::into_owned);
+    let value = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
         if let Some(expiry) = options.expiry(store.now(), "getex")? {
             store.expire_at(args[0], expiry);
@@ -247,7 +247,7 @@ pub(crate) fn setrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
 
 pub(crate) fn getrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let (start, end) = (integer(args[1])?, integer(args[2])?);
-    let text = text_or_sketch(store, args[0])?;
+    let text = text_or_hll(store, args[0])?;
     reply(
         out,
         text.get(if start < 0 && end < 0 && start > end {

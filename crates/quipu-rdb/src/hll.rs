@@ -16,7 +16,7 @@ const HIGHEST: u8 = 51;
 const MOST: usize = 3000;
 
 /// Returns the hash of an element: the first 14 bits select the register, and the position of the first 1 in the others is the rank.
-pub fn hash_for_sketch(element: &[u8]) -> u64 {
+pub fn hash_for_hll(element: &[u8]) -> u64 {
     let hash = murmur(element);
     // Redis begins with the lowest bits.
     hash << 50 | (hash >> 14).reverse_bits() >> 14
@@ -41,8 +41,8 @@ fn murmur(text: &[u8]) -> u64 {
     hash ^ hash >> 47
 }
 
-/// Reads the ranks of all registers. Returns `None` if the string is no sketch.
-pub fn read_sketch(string: &[u8]) -> Option<Vec<u8>> {
+/// Reads the ranks of all registers. Returns `None` if the string is no HLL.
+pub fn read_hll(string: &[u8]) -> Option<Vec<u8>> {
     let (begin, registers) = string.split_at_checked(BEGIN)?;
     let form = begin.strip_prefix(HEAD)?[0];
     let ranks = match form {
@@ -82,7 +82,7 @@ fn read_runs(mut runs: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Writes the ranks of all registers as Redis does.
-pub fn write_sketch(ranks: &[u8]) -> Vec<u8> {
+pub fn write_hll(ranks: &[u8]) -> Vec<u8> {
     let mut string = [HEAD, &[RUNS, 0, 0, 0], &[0; 7]].concat();
     // There is no valid estimate yet.
     string.push(0x80);
@@ -131,11 +131,11 @@ mod tests {
             for (at, rank) in ranks.iter_mut().enumerate().step_by(step) {
                 *rank = (at / step % 40).to_le_bytes()[0] + 1;
             }
-            let string = write_sketch(&ranks);
+            let string = write_hll(&ranks);
             assert_eq!(string[HEAD.len()], form);
-            assert_eq!(read_sketch(&string).unwrap(), ranks);
-            assert_eq!(read_sketch(&string[..string.len() - 1]), None);
+            assert_eq!(read_hll(&string).unwrap(), ranks);
+            assert_eq!(read_hll(&string[..string.len() - 1]), None);
         }
-        assert_eq!(read_sketch(b"HYLL is no sketch"), None);
+        assert_eq!(read_hll(b"HYLL is no sketch"), None);
     }
 }
