@@ -164,7 +164,7 @@ impl PortableKey {
     pub(crate) fn of(store: &Store, key: &[u8]) -> Option<Self> {
         let content = store.get(key)?;
         let part = match content {
-            Content::Tallies(_) => None,
+            Content::Counter(_) => None,
             Content::Hash(fields) => Some(fields.clone().into_any()),
             Content::Set(members) => Some(members.clone().into_any()),
             Content::SortedSet(scores) => Some(scores.clone().into_any()),

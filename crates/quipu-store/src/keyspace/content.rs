@@ -9,7 +9,7 @@
 //! | everything else | 5 | an [`Object`] |
 //!
 //! A writer is one incarnation of a site, or all of its ended incarnations whose increments are folded. A counter needs an object if it has a
-//! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`Packed`].
+//! written value, an expiry, a fraction, a removed part, or numbers beyond those of [`PackedSum`].
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -21,7 +21,7 @@ use crate::causal::{Incarnation, Incarnations};
 use crate::collections::block::COPIED;
 use crate::collections::{Container, Slab};
 use crate::number::{Number, parse_integer};
-use crate::types::counter::tally::Packed;
+use crate::types::counter::partial_sum::PackedSum;
 use crate::types::string::{Increments, Scalar, Shown, Text};
 use crate::types::{AnyPart, AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
 
@@ -29,7 +29,7 @@ use crate::types::{AnyPart, AnySnapshot, Fields, Kind, List, Members, Part, Sort
 #[derive(Clone, Copy)]
 pub(crate) enum Short {
     /// A counter with one writer.
-    Here(Packed),
+    Here(PackedSum),
     /// The rest is in the [`Contents`] under this cell.
     Elsewhere(Storage, [u8; 4]),
 }
@@ -51,10 +51,10 @@ pub(crate) enum Storage {
 /// The contents that are not in the table.
 #[derive(Clone, Default)]
 pub(crate) struct Contents {
-    two: Slab<Option<[Packed; 2]>>,
-    three: Slab<Option<[Packed; 3]>>,
-    four: Slab<Option<[Packed; 4]>>,
-    many: Slab<Option<Box<[Packed]>>>,
+    two: Slab<Option<[PackedSum; 2]>>,
+    three: Slab<Option<[PackedSum; 3]>>,
+    four: Slab<Option<[PackedSum; 4]>>,
+    many: Slab<Option<Box<[PackedSum]>>>,
     hashes: Slab<Fields>,
     sets: Slab<Members>,
     scores: Slab<SortedSet>,
@@ -87,7 +87,7 @@ unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in s
 #[derive(Clone, Copy)]
 pub(crate) enum Content<'a> {
     /// A counter: the sum of each writer.
-    Tallies(&'a [Packed]),
+    Counter(&'a [PackedSum]),
     /// A hash, and nothing else.
     Hash(&'a Fields),
     /// A set, and nothing else.
@@ -104,14 +104,14 @@ impl Contents {
     #[inline]
     pub(crate) fn get<'a>(&'a self, short: &'a Short) -> Option<Content<'a>> {
         let (storage, cell) = match short {
-            Short::Here(tally) => return Some(Content::Tallies(std::slice::from_ref(tally))),
+            Short::Here(partial) => return Some(Content::Counter(std::slice::from_ref(partial))),
             Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
         };
         Some(match storage {
-            Storage::Two => Content::Tallies(self.two.get(cell)?.as_ref()?),
-            Storage::Three => Content::Tallies(self.three.get(cell)?.as_ref()?),
-            Storage::Four => Content::Tallies(self.four.get(cell)?.as_ref()?),
-            Storage::Many => Content::Tallies(self.many.get(cell)?.as_ref()?),
+            Storage::Two => Content::Counter(self.two.get(cell)?.as_ref()?),
+            Storage::Three => Content::Counter(self.three.get(cell)?.as_ref()?),
+            Storage::Four => Content::Counter(self.four.get(cell)?.as_ref()?),
+            Storage::Many => Content::Counter(self.many.get(cell)?.as_ref()?),
             Storage::Hash => Content::Hash(self.hashes.get(cell)?),
             Storage::Set => Content::Set(self.sets.get(cell)?),
             Storage::SortedSet => Content::SortedSet(self.scores.get(cell)?),
@@ -122,9 +122,9 @@ impl Contents {
 
     /// Returns the increments of a counter without an object.
     #[inline]
-    pub(crate) fn tallies_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [Packed]> {
+    pub(crate) fn partials_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [PackedSum]> {
         match short {
-            Short::Here(tally) => Some(std::slice::from_mut(tally)),
+            Short::Here(partial) => Some(std::slice::from_mut(partial)),
             Short::Elsewhere(storage, cell) => {
                 let cell = u32::from_le_bytes(*cell);
                 match storage {
@@ -144,13 +144,13 @@ impl Contents {
     }
 
     /// Stores the sums of a counter's writers.
-    pub(crate) fn insert_tallies(&mut self, tallies: &[Packed]) -> Short {
-        let (storage, cell) = match *tallies {
+    pub(crate) fn insert_partials(&mut self, partials: &[PackedSum]) -> Short {
+        let (storage, cell) = match *partials {
             [one] => return Short::Here(one),
             [a, b] => (Storage::Two, self.two.insert(Some([a, b]))),
             [a, b, c] => (Storage::Three, self.three.insert(Some([a, b, c]))),
             [a, b, c, d] => (Storage::Four, self.four.insert(Some([a, b, c, d]))),
-            _ => (Storage::Many, self.many.insert(Some(tallies.into()))),
+            _ => (Storage::Many, self.many.insert(Some(partials.into()))),
         };
         Short::Elsewhere(storage, cell.to_le_bytes())
     }
@@ -168,8 +168,8 @@ impl Contents {
 
     /// Stores an object, in a more compact form if that is possible.
     pub(crate) fn insert(&mut self, mut object: Box<Object>) -> Short {
-        if let Some(tallies) = object.tallies() {
-            return self.insert_tallies(&tallies);
+        if let Some(partials) = object.partials() {
+            return self.insert_partials(&partials);
         }
         let is_alone = object.only_part().is_some();
         match object.parts.iter_mut().next().filter(|_| is_alone) {
@@ -254,7 +254,7 @@ impl<'a> Content<'a> {
 
     pub(crate) fn kind(self) -> Option<Kind> {
         match self {
-            Self::Tallies(_) => Some(Kind::String),
+            Self::Counter(_) => Some(Kind::String),
             Self::Hash(fields) => fields.is_shown().then_some(Kind::Hash),
             Self::Set(members) => members.is_shown().then_some(Kind::Set),
             Self::SortedSet(scores) => scores.is_shown().then_some(Kind::SortedSet),
@@ -266,7 +266,7 @@ impl<'a> Content<'a> {
     /// Returns the part that readers see, unless that is the string.
     pub(crate) fn shown_part(self) -> Option<&'a dyn Part> {
         match self {
-            Self::Tallies(_) => None,
+            Self::Counter(_) => None,
             Self::Hash(fields) => Some(fields),
             Self::Set(members) => Some(members),
             Self::SortedSet(scores) => Some(scores),
@@ -279,7 +279,7 @@ impl<'a> Content<'a> {
     #[inline]
     pub(crate) fn part<T: Typed>(self) -> Option<&'a T> {
         match self {
-            Self::Tallies(_) => None,
+            Self::Counter(_) => None,
             Self::Hash(fields) => (fields as &dyn Any).downcast_ref(),
             Self::Set(members) => (members as &dyn Any).downcast_ref(),
             Self::SortedSet(scores) => (scores as &dyn Any).downcast_ref(),
@@ -291,7 +291,7 @@ impl<'a> Content<'a> {
     /// Returns the string, or a field of the hash if it has sums of a counter.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self {
-            Self::Tallies(tallies) => at.field.is_none().then(|| Cow::Owned(Scalar::of_tallies(tallies))),
+            Self::Counter(partials) => at.field.is_none().then(|| Cow::Owned(Scalar::of_partials(partials))),
             Self::Hash(fields) => fields.counter(at.field?),
             Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
             Self::Object(object) => object.counter_at(at),
@@ -326,8 +326,8 @@ impl<'a> Content<'a> {
     /// Returns the string, as readers see it.
     pub(crate) fn shown(self, incarnations: &Incarnations) -> Shown<'a> {
         match self {
-            Self::Tallies(tallies) => {
-                Shown::Sum(Number::from(tallies.iter().map(Packed::total).sum::<i64>()))
+            Self::Counter(partials) => {
+                Shown::Sum(Number::from(partials.iter().map(PackedSum::total).sum::<i64>()))
             }
             Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Shown::Nothing,
             Self::Object(object) => object.shown(incarnations),
@@ -348,7 +348,7 @@ impl<'a> Content<'a> {
     /// Returns the content as an object.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         match self {
-            Self::Tallies(tallies) => Cow::Owned(Object::of_tallies(tallies)),
+            Self::Counter(partials) => Cow::Owned(Object::of_partials(partials)),
             Self::Hash(fields) => Cow::Owned(Object::of_part(fields.clone())),
             Self::Set(members) => Cow::Owned(Object::of_part(members.clone())),
             Self::SortedSet(scores) => Cow::Owned(Object::of_part(scores.clone())),
@@ -370,7 +370,7 @@ impl<'a> Content<'a> {
         let rest = Image::default();
         match self {
             Self::Object(object) => object.image(cells),
-            Self::Tallies(tallies) => Image { scalar: Cow::Owned(Scalar::of_tallies(tallies)), ..rest },
+            Self::Counter(partials) => Image { scalar: Cow::Owned(Scalar::of_partials(partials)), ..rest },
             Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
             Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
             Self::SortedSet(_) | Self::List(_) => rest,
@@ -381,7 +381,7 @@ impl<'a> Content<'a> {
     pub(crate) fn more_image(self, cells: &Range<u32>, incarnations: &Incarnations) -> Option<MoreImage<'a>> {
         let part = match self {
             Self::Object(object) => return object.more_image(cells, incarnations),
-            Self::Tallies(_) | Self::Hash(_) | Self::Set(_) => return None,
+            Self::Counter(_) | Self::Hash(_) | Self::Set(_) => return None,
             Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.copied(cells.clone())),
             Self::List(list) => AnySnapshot::List(list.copied(cells.clone())),
         };
@@ -416,7 +416,7 @@ mod tests {
     fn keys_and_counters_have_the_documented_sizes() {
         assert_eq!(size_of::<Short>(), 17);
         assert_eq!(size_of::<Option<(Name, Short)>>(), 38);
-        assert_eq!(size_of::<Option<[Packed; 2]>>(), 34);
+        assert_eq!(size_of::<Option<[PackedSum; 2]>>(), 34);
         let sizes = [size_of::<Fields>(), size_of::<Members>(), size_of::<SortedSet>(), size_of::<List>()];
         assert_eq!(sizes, [16; 4]);
     }

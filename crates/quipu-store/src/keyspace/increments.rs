@@ -12,7 +12,7 @@ use crate::causal::{Author, Dot, Incarnations};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::ordered;
-use crate::types::counter::tally::{INCARNATIONS, Packed, Tally};
+use crate::types::counter::partial_sum::{INCARNATIONS, PackedSum, PartialSum};
 use crate::types::{Change, Target};
 
 /// Number of counters with pending increments among which one is searched.
@@ -30,7 +30,7 @@ impl Keyspace {
         }
         let new = || {
             let last = Dot::new(self.me, Dot::PENDING);
-            Packed::new(Tally { first: Dot::PENDING, last, total: by })
+            PackedSum::new(PartialSum { first: Dot::PENDING, last, total: by })
         };
         let Some(cell) = self.find(key) else {
             let cell = self.insert(key, Short::Here(new()?));
@@ -38,11 +38,11 @@ impl Keyspace {
             self.pending.push((cell, 0));
             return Some(by);
         };
-        let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
-        let sum = tallies.iter().map(Packed::total).sum::<i64>().checked_add(by)?;
-        let Some(own) = tallies.iter_mut().find(|tally| tally.incarnation() == self.me) else {
+        let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
+        let sum = partials.iter().map(PackedSum::total).sum::<i64>().checked_add(by)?;
+        let Some(own) = partials.iter_mut().find(|partial| partial.incarnation() == self.me) else {
             // More writers can be earlier incarnations of this site. The general path folds their increments.
-            let is_new = tallies.len() == 1 && self.add_tally(cell, new()?);
+            let is_new = partials.len() == 1 && self.add_partial(cell, new()?);
             self.pending.extend(is_new.then_some((cell, 0)));
             return is_new.then_some(sum);
         };
@@ -56,12 +56,12 @@ impl Keyspace {
     }
 
     /// Adds a writer to a counter. Returns false if the counter needs an object.
-    fn add_tally(&mut self, cell: u32, tally: Packed) -> bool {
+    fn add_partial(&mut self, cell: u32, partial: PackedSum) -> bool {
         let Some(short) = self.table.at_mut(cell) else { return false };
-        let Some(Content::Tallies(tallies)) = self.contents.get(short) else { return false };
-        let mut tallies: SmallVec<[Packed; 4]> = tallies.iter().copied().chain([tally]).collect();
-        ordered::sort_by_key(&mut tallies, Packed::incarnation);
-        let new = self.contents.insert_tallies(&tallies);
+        let Some(Content::Counter(partials)) = self.contents.get(short) else { return false };
+        let mut partials: SmallVec<[PackedSum; 4]> = partials.iter().copied().chain([partial]).collect();
+        ordered::sort_by_key(&mut partials, PackedSum::incarnation);
+        let new = self.contents.insert_partials(&partials);
         self.contents.free(std::mem::replace(short, new));
         true
     }
@@ -110,9 +110,10 @@ impl Keyspace {
                 self.table.prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
             if let Some((name, short)) = self.table.entry_mut(cell)
-                && let Some(tallies) = self.contents.tallies_mut(short)
-                && let Some(own) =
-                    tallies.iter_mut().find(|tally| tally.incarnation() == self.me && tally.is_pending())
+                && let Some(partials) = self.contents.partials_mut(short)
+                && let Some(own) = partials
+                    .iter_mut()
+                    .find(|partial| partial.incarnation() == self.me && partial.is_pending())
                 && own.number_increments(known + 1).is_some()
             {
                 known += 1;
@@ -152,8 +153,8 @@ impl Keyspace {
     /// Returns true if the latest increments of a counter are not in a frame yet.
     fn is_pending(&self, cell: u32) -> bool {
         match self.at(cell) {
-            Some((_, Content::Tallies(tallies))) => {
-                tallies.iter().any(|tally| tally.incarnation() == self.me && tally.is_pending())
+            Some((_, Content::Counter(partials))) => {
+                partials.iter().any(|partial| partial.incarnation() == self.me && partial.is_pending())
             }
             Some((_, Content::Object(object))) => {
                 object.scalar.increments_of(self.me).is_some_and(|own| own.last.number() == Dot::PENDING)
@@ -183,7 +184,7 @@ impl Keyspace {
         author: &Author<'_>,
         incarnations: &Incarnations,
     ) {
-        if self.set_tally(increment, author.dot).is_some() {
+        if self.set_partial(increment, author.dot).is_some() {
             return;
         }
         let total = increment.total.into();
@@ -192,8 +193,8 @@ impl Keyspace {
     }
 
     /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.
-    fn set_tally(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
-        let new = Packed::new(Tally { first: dot.number(), last: dot, total: increment.total })?;
+    fn set_partial(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
+        let new = PackedSum::new(PartialSum { first: dot.number(), last: dot, total: increment.total })?;
         let Some(cell) = self.find(increment.key) else {
             // Otherwise the beginning of the sum was removed.
             if increment.before == 0 {
@@ -202,13 +203,13 @@ impl Keyspace {
             }
             return (increment.before == 0).then_some(());
         };
-        let tallies = self.contents.tallies_mut(self.table.at_mut(cell)?)?;
-        match tallies.iter_mut().find(|tally| tally.incarnation() == dot.incarnation()) {
-            Some(tally) if tally.last().number() > dot.number() => Some(()),
+        let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
+        match partials.iter_mut().find(|partial| partial.incarnation() == dot.incarnation()) {
+            Some(partial) if partial.last().number() > dot.number() => Some(()),
             // The incarnation has begun a new sum.
-            Some(tally) if increment.before == 0 && tally.total() != 0 && tally.last() != dot => None,
-            Some(tally) => tally.set(dot.number(), increment.total),
-            None => (increment.before == 0 && self.add_tally(cell, new)).then_some(()),
+            Some(partial) if increment.before == 0 && partial.total() != 0 && partial.last() != dot => None,
+            Some(partial) => partial.set(dot.number(), increment.total),
+            None => (increment.before == 0 && self.add_partial(cell, new)).then_some(()),
         }
     }
 }

@@ -16,9 +16,9 @@ use crate::collections::Container;
 use crate::collections::block::COPIED;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
-use crate::types::counter::tally::Packed;
+use crate::types::counter::partial_sum::PackedSum;
 use crate::types::string::value::clock;
-use crate::types::string::{Bits, Scalar, Tallies};
+use crate::types::string::{Bits, PartialSums, Scalar};
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Change, Fields, HllShares, Kind, Members, Part, Parts,
     Target, Typed,
@@ -73,8 +73,8 @@ pub(crate) struct MoreImage<'a> {
 
 impl Object {
     /// Creates an object that holds only a counter.
-    pub(crate) fn of_tallies(tallies: &[Packed]) -> Self {
-        Self { scalar: Scalar::of_tallies(tallies), ..Self::default() }
+    pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
+        Self { scalar: Scalar::of_partials(partials), ..Self::default() }
     }
 
     /// Creates an object that holds only one part.
@@ -83,9 +83,9 @@ impl Object {
     }
 
     /// Returns the compact form, if there is only a counter that has one.
-    pub(crate) fn tallies(&self) -> Option<Tallies> {
+    pub(crate) fn partials(&self) -> Option<PartialSums> {
         let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
-        if is_alone { self.scalar.tallies() } else { None }
+        if is_alone { self.scalar.partials() } else { None }
     }
 
     /// Returns the type that readers see, or `None` if there is no value.

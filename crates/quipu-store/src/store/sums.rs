@@ -49,9 +49,11 @@ impl<'a> SumReader<'a> {
     pub(super) fn in_key(&self, content: Content<'_>) -> OwnedSums {
         match content {
             Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
-            Content::Tallies(tallies) => {
-                let others = tallies.iter().filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
-                others.map(|tally| (None, self.named(tally.incarnation(), tally.total().into()))).collect()
+            Content::Counter(partials) => {
+                let others = partials.iter().filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
+                others
+                    .map(|partial| (None, self.named(partial.incarnation(), partial.total().into())))
+                    .collect()
             }
             Content::Hash(fields) => self.seen(counters(fields)),
             Content::Object(object) if object.is_written_string() => Vec::new(),

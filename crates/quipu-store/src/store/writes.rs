@@ -230,7 +230,7 @@ impl Store {
     pub(crate) fn fold(&mut self, at: Target<'_>) {
         self.before_change(at.key);
         let scalar = match self.keys.content(at.key) {
-            None | Some(Content::Tallies([_])) => return,
+            None | Some(Content::Counter([_])) => return,
             // What has expired is not worth it.
             Some(content) if content.expiry() <= self.now => return,
             Some(Content::Object(object)) if object.expired.is_some() => return,

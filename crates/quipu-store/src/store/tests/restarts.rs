@@ -69,8 +69,8 @@ fn restarts_do_not_make_counters_grow() {
         assert_eq!(call(&mut store, "GET n"), Reply::Bulk(incarnation.to_string().into()));
         assert_eq!(call(&mut store, "HGET h f"), Reply::Bulk(incarnation.to_string().into()));
         log.extend(store.take_frames().map(|frame| frame.bytes));
-        let Some(Content::Tallies(tallies)) = store.keys.content(b"n") else { panic!("a large counter") };
-        assert!(tallies.len() <= 2, "life {incarnation}");
+        let Some(Content::Counter(partials)) = store.keys.content(b"n") else { panic!("a large counter") };
+        assert!(partials.len() <= 2, "life {incarnation}");
     }
 }
 
@@ -85,7 +85,7 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
         log.extend(store.take_frames().map(|frame| frame.bytes));
     }
     let mut store = restart(&log, 21);
-    assert!(matches!(store.keys.content(b"n"), Some(Content::Tallies(tallies)) if tallies.len() == 20));
+    assert!(matches!(store.keys.content(b"n"), Some(Content::Counter(partials)) if partials.len() == 20));
     assert_eq!(call(&mut store, "INCR n"), Reply::Integer(41));
     call(&mut store, "DEL n");
     assert_eq!(store.keys.remembered(), 0);

@@ -2,9 +2,9 @@
 //!
 //! A counter with a written value is a [string](super::string). Most have none, and need only a sum for each writer.
 //!
-//! - `tally.rs`: that compact form. `ids.rs`: the ids of increments that count once.
+//! - `partial_sum.rs`: that compact form. `ids.rs`: the ids of increments that count once.
 //! - `commands.rs`: `INCR` and its relatives. `commands/`: exactly-once counting, and windows.
 
 pub(crate) mod commands;
 pub(crate) mod ids;
-pub(crate) mod tally;
+pub(crate) mod partial_sum;

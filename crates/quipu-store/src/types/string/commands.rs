@@ -17,7 +17,7 @@ use crate::protocol::{
 };
 use crate::store::Store;
 use crate::types::HllShares;
-use crate::types::counter::tally::Packed;
+use crate::types::counter::partial_sum::PackedSum;
 
 /// Returns the string under a key, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
@@ -39,9 +39,9 @@ fn text_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Text<'a>> {
 fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result {
     match store.get(key) {
         None => out.null(),
-        Some(Content::Tallies(tallies)) => {
+        Some(Content::Counter(partials)) => {
             // Each of them is below 2^39.
-            let sum: i64 = tallies.iter().map(Packed::total).sum();
+            let sum: i64 = partials.iter().map(PackedSum::total).sum();
             out.bulk(itoa::Buffer::new().format(sum).as_bytes());
         }
         Some(_) => string_or_hll(store, key)?.write_to(out),

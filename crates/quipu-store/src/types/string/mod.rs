@@ -42,7 +42,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::change::{Change, SeenSum, known_sums, own_sums};
-use super::counter::tally::{Packed, Tally};
+use super::counter::partial_sum::{PackedSum, PartialSum};
 use crate::causal::{Author, Dot, Incarnation, Incarnations};
 use crate::number::Number;
 use crate::ordered;
@@ -94,18 +94,18 @@ pub(crate) struct Increments {
 }
 
 /// The sums of a counter's writers.
-pub(crate) type Tallies = SmallVec<[Packed; 4]>;
+pub(crate) type PartialSums = SmallVec<[PackedSum; 4]>;
 
-impl From<Tally> for Increments {
-    fn from(Tally { first, last, total }: Tally) -> Self {
+impl From<PartialSum> for Increments {
+    fn from(PartialSum { first, last, total }: PartialSum) -> Self {
         Self::new(first, last, Number::from(total))
     }
 }
 
 impl Increments {
-    /// Returns the entry as a tally, if its sum is an integer.
-    fn tally(&self) -> Option<Tally> {
-        Some(Tally { first: self.first, last: self.last, total: self.total.as_integer()? })
+    /// Returns the entry as a partial sum, if its sum is an integer.
+    fn partial(&self) -> Option<PartialSum> {
+        Some(PartialSum { first: self.first, last: self.last, total: self.total.as_integer()? })
     }
 
     const fn new(first: u64, last: Dot, total: Number) -> Self {
@@ -131,16 +131,17 @@ impl Increments {
 
 impl Scalar {
     /// Creates a scalar from the compact form of a counter.
-    pub(crate) fn of_tallies(tallies: &[Packed]) -> Self {
-        let (folded, increments): (Tallies, Tallies) = tallies.iter().copied().partition(Packed::is_folded);
+    pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
+        let (folded, increments): (PartialSums, PartialSums) =
+            partials.iter().copied().partition(PackedSum::is_folded);
         let folded = folded.iter().map(|sum| Folded { last: sum.last(), total: sum.total().into() });
-        let increments = increments.iter().map(|tally| tally.tally().into());
+        let increments = increments.iter().map(|partial| partial.partial().into());
         let more = More { increments: increments.collect(), folded: folded.collect(), ..More::default() };
         Self { write: None, more: Some(Box::new(more)) }
     }
 
     /// Returns the compact form of a counter. Returns `None` if there is anything else, such as a removed prefix.
-    pub(crate) fn tallies(&self) -> Option<Tallies> {
+    pub(crate) fn partials(&self) -> Option<PartialSums> {
         let (None, Some(More { writes, increments, folded, bits: None })) =
             (&self.write, self.more.as_deref())
         else {
@@ -151,9 +152,9 @@ impl Scalar {
         if !writes.is_empty() || is_twice || increments.iter().any(|sum| sum.removed.0 > 0) {
             return None;
         }
-        let folded = folded.iter().map(|sum| Packed::folded(sum.last, sum.total.as_integer()?));
-        let tallies = increments.iter().map(|sum| Packed::new(sum.tally()?)).chain(folded);
-        tallies.collect::<Option<Tallies>>().filter(|tallies| !tallies.is_empty())
+        let folded = folded.iter().map(|sum| PackedSum::folded(sum.last, sum.total.as_integer()?));
+        let partials = increments.iter().map(|sum| PackedSum::new(sum.partial()?)).chain(folded);
+        partials.collect::<Option<PartialSums>>().filter(|partials| !partials.is_empty())
     }
 
     /// True if there is a value to show.

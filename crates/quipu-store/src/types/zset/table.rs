@@ -10,7 +10,7 @@ use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Table;
 use crate::collections::block::COPIED;
 use crate::collections::order::Order;
-use crate::types::counter::tally::Packed;
+use crate::types::counter::partial_sum::PackedSum;
 use crate::types::scalar_map::ScalarTable;
 use crate::types::string::{Rule, Scalar, Written, is_seen};
 
@@ -31,7 +31,7 @@ pub(crate) enum ScoreEntry {
     /// One written score, and the change that wrote it.
     Written(Rule, Stamp, [u8; 8]),
     /// The increments of one incarnation.
-    Increments(Packed),
+    Increments(PackedSum),
     /// The score of a member whose content is elsewhere, if it has one.
     Other(Option<[u8; 8]>),
 }
@@ -72,7 +72,7 @@ impl ScoreEntry {
     fn of(scalar: &Scalar) -> Self {
         let written = scalar.one_score().and_then(|(dot, at, written)| Self::of_score(dot, at, written));
         let increments =
-            || Some(Self::Increments(*scalar.tallies()?.first().filter(|_| scalar.parts().count() == 1)?));
+            || Some(Self::Increments(*scalar.partials()?.first().filter(|_| scalar.parts().count() == 1)?));
         written.or_else(increments).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
     }
 
@@ -88,7 +88,7 @@ impl ScoreEntry {
                 let (dot, at) = stamp.parts();
                 Some(Scalar::of_score(dot, at, Written { rule, score: f64::from_le_bytes(score) }))
             }
-            Self::Increments(increments) => Some(Scalar::of_tallies(&[increments])),
+            Self::Increments(increments) => Some(Scalar::of_partials(&[increments])),
             Self::Other(_) => None,
         }
     }

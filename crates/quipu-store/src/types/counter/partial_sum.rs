@@ -4,7 +4,7 @@ use crate::causal::{Dot, Incarnation};
 
 /// The increments of one incarnation. None of them is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct PartialSum {
     /// Number of the first increment.
     pub(crate) first: u64,
     /// The last increment.
@@ -13,10 +13,10 @@ pub(crate) struct Tally {
     pub(crate) total: i64,
 }
 
-/// The encoded form of a [`Tally`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
+/// The encoded form of a [`PartialSum`], or of the sum of several ended incarnations of a site: 17 bytes without alignment. Sums beyond
 /// 2^39, numbers beyond 2^40 and incarnations from [`INCARNATIONS`] on do not fit. The general form of a counter holds them.
 #[derive(Clone, Copy)]
-pub(crate) struct Packed {
+pub(crate) struct PackedSum {
     /// The high byte of the incarnation, plus one. The value 0 is left to enums that contain this. The sum of several incarnations has
     /// the first bit set.
     high: std::num::NonZeroU8,
@@ -35,20 +35,20 @@ const FOLDED: Incarnation = 1 << 15;
 /// The encoded [`Dot::PENDING`].
 const PENDING: u64 = (1 << 40) - 1;
 
-impl Packed {
-    /// Encodes a tally. Returns `None` if it does not fit.
+impl PackedSum {
+    /// Encodes a partial sum. Returns `None` if it does not fit.
     #[inline]
-    pub(crate) fn new(tally: Tally) -> Option<Self> {
+    pub(crate) fn new(partial: PartialSum) -> Option<Self> {
         let [high, low] =
-            Some(tally.last.incarnation()).filter(|incarnation| *incarnation < INCARNATIONS)?.to_be_bytes();
+            Some(partial.last.incarnation()).filter(|incarnation| *incarnation < INCARNATIONS)?.to_be_bytes();
         let high = std::num::NonZeroU8::new(high + 1)?;
-        let (first, last) = (narrow(tally.first)?, narrow(tally.last.number())?);
-        Some(Self { high, low, total: narrow_total(tally.total)?, first, last })
+        let (first, last) = (narrow(partial.first)?, narrow(partial.last.number())?);
+        Some(Self { high, low, total: narrow_total(partial.total)?, first, last })
     }
 
     /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their increments.
     pub(crate) fn folded(last: Dot, total: i64) -> Option<Self> {
-        let mut sum = Self::new(Tally { first: last.number(), last, total })?;
+        let mut sum = Self::new(PartialSum { first: last.number(), last, total })?;
         sum.high |= 1 << 7;
         Some(sum)
     }
@@ -80,8 +80,8 @@ impl Packed {
         self.last == [u8::MAX; 5]
     }
 
-    pub(crate) fn tally(&self) -> Tally {
-        Tally { first: wide(self.first), last: self.last(), total: self.total() }
+    pub(crate) fn partial(&self) -> PartialSum {
+        PartialSum { first: wide(self.first), last: self.last(), total: self.total() }
     }
 
     /// Sets the sum and the number of the last increment. Returns `None` and changes nothing if they do not fit.
@@ -136,29 +136,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tallies_come_back_as_they_were_or_do_not_fit() {
+    fn partials_come_back_as_they_were_or_do_not_fit() {
         for (incarnation, number, total) in [
             (0, 1, 0),
             (INCARNATIONS - 1, PENDING - 1, (1 << 39) - 1),
             (255, 255, -(1 << 39)),
             (256, Dot::PENDING, -1),
         ] {
-            let tally = Tally { first: number, last: Dot::new(incarnation, number), total };
-            let packed = Packed::new(tally).unwrap();
-            assert_eq!(packed.tally(), tally);
+            let partial = PartialSum { first: number, last: Dot::new(incarnation, number), total };
+            let packed = PackedSum::new(partial).unwrap();
+            assert_eq!(packed.partial(), partial);
             assert_eq!((packed.incarnation(), packed.is_folded()), (incarnation, false));
             assert_eq!(packed.is_pending(), number == Dot::PENDING);
-            let folded = Packed::folded(tally.last, total).unwrap();
-            assert_eq!((folded.last(), folded.total(), folded.is_folded()), (tally.last, total, true));
+            let folded = PackedSum::folded(partial.last, total).unwrap();
+            assert_eq!((folded.last(), folded.total(), folded.is_folded()), (partial.last, total, true));
             assert!(folded.incarnation() >= INCARNATIONS);
         }
         for (incarnation, number, total) in
             [(INCARNATIONS, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)]
         {
             assert!(
-                Packed::new(Tally { first: number, last: Dot::new(incarnation, number), total }).is_none()
+                PackedSum::new(PartialSum { first: number, last: Dot::new(incarnation, number), total })
+                    .is_none()
             );
         }
-        assert_eq!(size_of::<Packed>(), 17);
+        assert_eq!(size_of::<PackedSum>(), 17);
     }
 }
