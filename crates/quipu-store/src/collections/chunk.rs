@@ -70,7 +70,7 @@ pub(crate) struct GeneralElement<'a, P> {
     pub(crate) at: P,
     /// The value that readers see.
     #[serde(borrow)]
-    pub(crate) shown: Write<'a>,
+    pub(crate) visible: Write<'a>,
     /// The concurrent values.
     #[serde(borrow)]
     pub(crate) others: Vec<Write<'a>>,
@@ -92,7 +92,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
             Some(at) => Self::Simple { incarnation: write.dot.incarnation(), at, value: write.value },
-            None => Element::of_general(&GeneralElement { at, shown: write, others: Vec::new() }),
+            None => Element::of_general(&GeneralElement { at, visible: write, others: Vec::new() }),
         }
     }
 
@@ -113,7 +113,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
             }
             Self::General(general) => {
                 let mut general: GeneralElement<'_, S::Position> = postcard::from_bytes(&general).ok()?;
-                let writes = std::iter::once(&mut general.shown).chain(&mut general.others);
+                let writes = std::iter::once(&mut general.visible).chain(&mut general.others);
                 writes.for_each(|write| write.dot = name(write.dot));
                 Some(Element::of_general(&general))
             }
@@ -130,7 +130,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
     pub(crate) fn has_value(&self, wanted: &[u8]) -> bool {
         match self {
             Self::Simple { value, .. } => *value == wanted,
-            Self::General(general) => decode::<S>(general).shown.value == wanted,
+            Self::General(general) => decode::<S>(general).visible.value == wanted,
         }
     }
 
@@ -144,18 +144,18 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 
     /// Returns all values.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
-        let (shown, others) = match self {
+        let (visible, others) = match self {
             Self::Simple { incarnation, at, value } => {
                 let (number, time) = at.change();
                 let dot = Dot::new(*incarnation, number.clamp(1, Dot::PENDING));
                 (Write { time, value: Bytes::new(value), dot }, Vec::new())
             }
             Self::General(general) => {
-                let GeneralElement { shown, others, .. } = decode::<S>(general);
-                (shown, others)
+                let GeneralElement { visible, others, .. } = decode::<S>(general);
+                (visible, others)
             }
         };
-        std::iter::once(shown).chain(others)
+        std::iter::once(visible).chain(others)
     }
 
     /// Returns the values with their times, if the element is a part of a chunk.
@@ -166,7 +166,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
             Self::General(Cow::Owned(_)) => (None, None),
         };
         let several =
-            several.into_iter().flat_map(|general| std::iter::once(general.shown).chain(general.others));
+            several.into_iter().flat_map(|general| std::iter::once(general.visible).chain(general.others));
         one.into_iter().chain(several.map(|write| (write.time, &write.value[..])))
     }
 
@@ -174,7 +174,7 @@ impl<'a, S: SimplePosition> Element<'a, S> {
     pub(crate) fn value(self) -> &'a [u8] {
         match self {
             Self::Simple { value, .. } => value,
-            Self::General(Cow::Borrowed(general)) => decode::<S>(general).shown.value,
+            Self::General(Cow::Borrowed(general)) => decode::<S>(general).visible.value,
             Self::General(Cow::Owned(_)) => &[],
         }
     }
@@ -184,8 +184,8 @@ impl<S: SimplePosition> Element<'static, S> {
     /// Returns the element with these values, unless there are none.
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
         ordered::sort(&mut writes);
-        let shown = writes.pop()?;
-        Some(Self::of_general(&GeneralElement { at, shown, others: writes }))
+        let visible = writes.pop()?;
+        Some(Self::of_general(&GeneralElement { at, visible, others: writes }))
     }
 
     fn of_general(general: &GeneralElement<'_, S::Position>) -> Self {

@@ -23,7 +23,7 @@ pub(crate) trait Container {
     fn is_empty(&self) -> bool;
 
     /// Returns true if there is a value for readers.
-    fn is_shown(&self) -> bool {
+    fn is_visible(&self) -> bool {
         !self.is_empty()
     }
 

@@ -91,11 +91,11 @@ pub fn scan_keys<'a>(
     args: &[&[u8]],
 ) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
     let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|failure| failure.to_string())?;
-    let is_shown = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
+    let is_visible = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
     let (next, mut found) =
-        scan.page(store.keys.table(), store.keys.cells_at(database.place()), |name, _| is_shown(name));
+        scan.page(store.keys.table(), store.keys.cells_at(database.place()), |name, _| is_visible(name));
     if let Some(wanted) = scan.kind {
         found.retain(|(name, _)| {
             store.get(name).and_then(Content::kind).is_some_and(|kind| is(wanted, kind.name()))
@@ -142,7 +142,7 @@ pub(crate) fn memory_usage(store: &mut Store, args: Arguments<'_>, out: &mut dyn
         _ => return Err(Failure::SYNTAX),
     };
     let Some(content) = store.get(key) else { return reply(out, Null) };
-    let size = match content.shown_part() {
+    let size = match content.visible_part() {
         Some(part) => part.memory(&store.incarnations, samples),
         None => content.text(&store.incarnations).map_or(0, |text| text.len()),
     };
@@ -169,11 +169,11 @@ impl PortableKey {
             Content::Set(members) => Some(members.clone().into_any()),
             Content::SortedSet(scores) => Some(scores.clone().into_any()),
             Content::List(list) => Some(list.clone().into_any()),
-            Content::Object(object) => object.shown_part().cloned(),
+            Content::Object(object) => object.visible_part().cloned(),
         };
         let value = match part {
             Some(part) => PortableValue::Other(part),
-            None => PortableValue::String(content.shown(&store.incarnations).to_bytes()?.into_owned()),
+            None => PortableValue::String(content.visible(&store.incarnations).to_bytes()?.into_owned()),
         };
         Some(Self { value, expiry: content.expiry() })
     }
@@ -197,7 +197,7 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
     match part {
         AnyPart::Hash(fields) => {
             for (field, scalar) in fields.iter().filter(|(_, scalar)| scalar.is_alive()) {
-                let value = scalar.shown(&store.incarnations).to_bytes().unwrap_or_default();
+                let value = scalar.visible(&store.incarnations).to_bytes().unwrap_or_default();
                 store.write_field(key, field, &value);
             }
         }
@@ -276,7 +276,7 @@ pub(crate) fn explain(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
         }
         _ => (
             content.kind().into_iter().collect(),
-            content.shown(&store.incarnations).to_bytes().into_iter().collect(),
+            content.visible(&store.incarnations).to_bytes().into_iter().collect(),
         ),
     };
     let types: Vec<_> = kinds.into_iter().map(Kind::name).collect();

@@ -22,7 +22,7 @@ use crate::collections::block::COPIED;
 use crate::collections::{Container, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
-use crate::types::string::{Increments, Scalar, Shown, Text};
+use crate::types::string::{Increments, Scalar, Text, Visible};
 use crate::types::{AnyPart, AnySnapshot, Fields, Kind, List, Members, Part, SortedSet, Target, Typed};
 
 /// The part of a key that the table stores.
@@ -255,23 +255,23 @@ impl<'a> Content<'a> {
     pub(crate) fn kind(self) -> Option<Kind> {
         match self {
             Self::Counter(_) => Some(Kind::String),
-            Self::Hash(fields) => fields.is_shown().then_some(Kind::Hash),
-            Self::Set(members) => members.is_shown().then_some(Kind::Set),
-            Self::SortedSet(scores) => scores.is_shown().then_some(Kind::SortedSet),
-            Self::List(list) => list.is_shown().then_some(Kind::List),
+            Self::Hash(fields) => fields.is_visible().then_some(Kind::Hash),
+            Self::Set(members) => members.is_visible().then_some(Kind::Set),
+            Self::SortedSet(scores) => scores.is_visible().then_some(Kind::SortedSet),
+            Self::List(list) => list.is_visible().then_some(Kind::List),
             Self::Object(object) => object.kind(),
         }
     }
 
     /// Returns the part that readers see, unless that is the string.
-    pub(crate) fn shown_part(self) -> Option<&'a dyn Part> {
+    pub(crate) fn visible_part(self) -> Option<&'a dyn Part> {
         match self {
             Self::Counter(_) => None,
             Self::Hash(fields) => Some(fields),
             Self::Set(members) => Some(members),
             Self::SortedSet(scores) => Some(scores),
             Self::List(list) => Some(list),
-            Self::Object(object) => object.shown_part().map(|part| &**part),
+            Self::Object(object) => object.visible_part().map(|part| &**part),
         }
     }
 
@@ -324,20 +324,20 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the string, as readers see it.
-    pub(crate) fn shown(self, incarnations: &Incarnations) -> Shown<'a> {
+    pub(crate) fn visible(self, incarnations: &Incarnations) -> Visible<'a> {
         match self {
             Self::Counter(partials) => {
-                Shown::Sum(Number::from(partials.iter().map(PackedSum::total).sum::<i64>()))
+                Visible::Sum(Number::from(partials.iter().map(PackedSum::total).sum::<i64>()))
             }
-            Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Shown::Nothing,
-            Self::Object(object) => object.shown(incarnations),
+            Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Visible::Nothing,
+            Self::Object(object) => object.visible(incarnations),
         }
     }
 
     /// Returns the string, for readers of its length or of a part.
     pub(crate) fn text(self, incarnations: &Incarnations) -> Option<Text<'a>> {
         let changed = self.object().and_then(|object| object.scalar.changed_text(incarnations));
-        changed.or_else(|| self.shown(incarnations).to_bytes().map(Text::Whole))
+        changed.or_else(|| self.visible(incarnations).to_bytes().map(Text::Whole))
     }
 
     /// Returns the object, if the content is one.
@@ -361,7 +361,7 @@ impl<'a> Content<'a> {
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self {
             Self::Object(object) => object.chunk(from, room),
-            _ => chunk_of(&self.shown_part().into_iter(), COPIED, from, room),
+            _ => chunk_of(&self.visible_part().into_iter(), COPIED, from, room),
         }
     }
 
@@ -396,7 +396,7 @@ impl<'a> Content<'a> {
 
     /// Returns the representation that Redis would choose with its default settings.
     pub(crate) fn encoding(self, incarnations: &Incarnations) -> &'static str {
-        if let Some(part) = self.shown_part() {
+        if let Some(part) = self.visible_part() {
             return part.encoding(incarnations);
         }
         match self.text(incarnations).filter(|text| text.len() <= 44) {

@@ -7,7 +7,7 @@ use super::Keyspace;
 use super::content::Content;
 use super::object::Object;
 use crate::causal::{Dot, Incarnations};
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 use crate::types::{Ids, Typed};
 
 /// Maximum number of counters that are examined at a time.
@@ -69,25 +69,25 @@ impl Object {
 
     /// Returns the string, as readers see it.
     #[inline]
-    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
-        self.without_excluded(self.scalar.shown(incarnations))
+    pub(crate) fn visible(&self, incarnations: &Incarnations) -> Visible<'_> {
+        self.without_excluded(self.scalar.visible(incarnations))
     }
 
     /// Returns all concurrent values of the string, each as readers see it if it is the latest. They see the first.
     pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Cow<'_, [u8]>> {
-        let shown = self.scalar.candidates(incarnations).into_iter();
-        shown.filter_map(|shown| self.without_excluded(shown).to_bytes()).collect()
+        let visible = self.scalar.candidates(incarnations).into_iter();
+        visible.filter_map(|visible| self.without_excluded(visible).to_bytes()).collect()
     }
 
     /// Subtracts the increments that do not count.
-    fn without_excluded<'a>(&self, shown: Shown<'a>) -> Shown<'a> {
-        if let Shown::Sum(sum) = &shown
+    fn without_excluded<'a>(&self, visible: Visible<'a>) -> Visible<'a> {
+        if let Visible::Sum(sum) = &visible
             && let Some(ids) = self.ids()
             && ids.excludes()
         {
-            return Shown::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot))));
+            return Visible::Sum(sum.minus(&ids.excluded(|dot| self.scalar.sum_with(dot))));
         }
-        shown
+        visible
     }
 
     /// Forgets some ids whose increments are over.

@@ -57,7 +57,7 @@ pub(crate) struct Count {
 impl Count {
     /// Returns the number of keys that have a value and have not expired. If many have expired at once, some of them can
     /// still count.
-    pub(crate) const fn shown(&self) -> usize {
+    pub(crate) const fn visible(&self) -> usize {
         self.alive - self.hidden
     }
 }
@@ -125,7 +125,7 @@ impl Keyspace {
 
     /// Returns the number of keys that clients can see, in all databases.
     pub(crate) fn len(&self) -> usize {
-        self.counts.iter().map(Count::shown).sum()
+        self.counts.iter().map(Count::visible).sum()
     }
 
     /// Returns the numbers of keys at a place.
@@ -324,36 +324,36 @@ impl Keyspace {
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
         let cx = ApplyContext { author, incarnations, mark: 0, seed: self.seed };
-        let (was_shown, part): (_, &dyn Part) = if let Some(field) = change.field() {
+        let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
             let fields = self.contents.part_mut::<Fields>(short)?;
-            let was_shown = fields.is_shown();
+            let was_visible = fields.is_visible();
             fields.apply_to(field, change, &cx);
-            (was_shown, fields)
+            (was_visible, fields)
         } else if let Change::Part { change: AnyChange::List(change), .. } = change {
             let list = self.contents.part_mut::<List>(short)?;
-            let was_shown = list.is_shown();
+            let was_visible = list.is_visible();
             list.apply(change, &cx);
-            (was_shown, list)
+            (was_visible, list)
         } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
             let scores = self.contents.part_mut::<SortedSet>(short)?;
-            let was_shown = scores.is_shown();
+            let was_visible = scores.is_visible();
             scores.apply(change, &cx);
-            (was_shown, scores)
+            (was_visible, scores)
         } else {
             let set = self.contents.part_mut::<Members>(short)?;
-            let was_shown = set.is_shown();
+            let was_visible = set.is_visible();
             match change {
                 Change::Add { members, .. } => set.add(author, members, self.seed),
                 Change::Remove { members, .. } => set.remove(author, members),
                 _ => return None,
             }
-            (was_shown, set)
+            (was_visible, set)
         };
-        let is_shown = part.is_shown();
+        let is_visible = part.is_visible();
         let is_empty = part.is_empty();
-        if was_shown != is_shown {
+        if was_visible != is_visible {
             let count = self.count_of(change.key());
-            count.alive = count.alive + usize::from(is_shown) - usize::from(was_shown);
+            count.alive = count.alive + usize::from(is_visible) - usize::from(was_visible);
         }
         if is_empty {
             self.contents.free(short);

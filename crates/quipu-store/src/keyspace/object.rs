@@ -96,7 +96,7 @@ impl Object {
 
     /// Returns all types that have a value. Readers see the first.
     pub(crate) fn kinds(&self) -> impl Iterator<Item = Kind> {
-        let parts = self.parts.iter().filter(|part| part.is_shown());
+        let parts = self.parts.iter().filter(|part| part.is_visible());
         self.scalar.is_alive().then_some(Kind::String).into_iter().chain(parts.map(AnyPart::kind))
     }
 
@@ -107,8 +107,8 @@ impl Object {
     }
 
     /// Returns the part that readers see, unless that is the string.
-    pub(crate) fn shown_part(&self) -> Option<&AnyPart> {
-        if self.scalar.is_alive() { None } else { self.parts.iter().find(|part| part.is_shown()) }
+    pub(crate) fn visible_part(&self) -> Option<&AnyPart> {
+        if self.scalar.is_alive() { None } else { self.parts.iter().find(|part| part.is_visible()) }
     }
 
     /// Returns the string, or a field of the hash if it has sums of a counter.

@@ -20,7 +20,7 @@ pub(crate) fn put_content(
     }
     match content.kind() {
         None | Some(Kind::String) => {
-            put_text(bytes, &content.shown(incarnations).to_bytes().unwrap_or_default());
+            put_text(bytes, &content.visible(incarnations).to_bytes().unwrap_or_default());
         }
         Some(Kind::List) => {
             let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));

@@ -79,12 +79,12 @@ impl<'a> Scan<'a> {
         &self,
         table: &'b Table<V>,
         cells: &Cells,
-        is_shown: impl Fn(&[u8], &V) -> bool,
+        is_visible: impl Fn(&[u8], &V) -> bool,
     ) -> (usize, Vec<(&'b [u8], &'b V)>) {
         let mut cells = cells.from(u32::try_from(self.from).unwrap_or(u32::MAX));
         let entries = cells.by_ref().take(self.count.saturating_add(EMPTY)).filter_map(|cell| table.at(cell));
         let mut found: Vec<_> =
-            entries.filter(|(name, value)| is_shown(name, value)).take(self.count).collect();
+            entries.filter(|(name, value)| is_visible(name, value)).take(self.count).collect();
         found.retain(|(name, _)| self.pattern.is_none_or(|pattern| glob::fits(pattern, name)));
         (cells.next().map_or(0, |cell| cell as usize), found)
     }

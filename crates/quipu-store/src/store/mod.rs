@@ -47,7 +47,7 @@ use crate::protocol::{Failure, Result};
 use crate::store::scripts::{LIBRARY_FIELD, Libraries, ScriptFlags};
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 use crate::types::{Fields, Kind, List, Members, SortedSet, Stream, Typed};
 pub use answers::Answers;
 pub use eviction::{Eviction, EvictionOrder, Policy};
@@ -450,7 +450,7 @@ impl Store {
 
     /// Returns the number of keys that clients can see in a database.
     pub(crate) fn len_of(&self, database: Database) -> usize {
-        self.keys.count_at(database.place()).shown()
+        self.keys.count_at(database.place()).visible()
             - usize::from(database == Database::STORED && self.has(RESERVED))
     }
 
@@ -498,17 +498,17 @@ impl Store {
     /// Returns the string under a key. Fails if readers see another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
         let content = self.of_kind(key, Kind::String)?;
-        Ok(content.and_then(|content| match content.shown(&self.incarnations) {
-            Shown::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
-            Shown::Text(bytes) => Some(Cow::Owned(bytes)),
+        Ok(content.and_then(|content| match content.visible(&self.incarnations) {
+            Visible::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
+            Visible::Text(bytes) => Some(Cow::Owned(bytes)),
             other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),
         }))
     }
 
     /// Returns a field of a hash. Fails if readers see another type.
-    pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Shown<'_>>> {
-        let shown = self.part::<Fields>(key)?.map(|fields| fields.shown(field, &self.incarnations));
-        Ok(shown.filter(|shown| *shown != Shown::Nothing))
+    pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Visible<'_>>> {
+        let visible = self.part::<Fields>(key)?.map(|fields| fields.visible(field, &self.incarnations));
+        Ok(visible.filter(|visible| *visible != Visible::Nothing))
     }
 
     /// Returns true if Redis would keep the value of a key in one allocation.

@@ -415,11 +415,11 @@ impl Store {
 
     /// Replaces the missing values of a key, which nobody has, with the value that readers see.
     pub fn give_up(&mut self, key: &[u8]) {
-        let shown = self.string(key).ok().flatten().unwrap_or_default().into_owned();
+        let visible = self.string(key).ok().flatten().unwrap_or_default().into_owned();
         let missing: Vec<Dot> = strings_of(&self.keys, key).flat_map(Scalar::missing).collect();
         for dot in missing {
             let of = self.incarnations.wire_id(dot);
-            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&shown) });
+            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&visible) });
         }
     }
 

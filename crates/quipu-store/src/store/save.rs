@@ -124,14 +124,14 @@ mod tests {
     use crate::{Reply, Store};
 
     /// Returns a digest of each key, and its expiry.
-    fn shown(store: &mut Store) -> BTreeMap<Vec<u8>, ([u8; 20], Reply)> {
+    fn visible(store: &mut Store) -> BTreeMap<Vec<u8>, ([u8; 20], Reply)> {
         let mut names = store.names();
         names.retain(|name| name != super::RESERVED && store.has(name));
-        let shown = names.into_iter().map(|name| {
+        let visible = names.into_iter().map(|name| {
             let expiry = call(store, &[b"PEXPIRETIME", &name]);
             (name.clone(), (crate::digest(store, &name), expiry))
         });
-        shown.collect()
+        visible.collect()
     }
 
     fn restored(file: &[u8]) -> Store {
@@ -172,7 +172,7 @@ mod tests {
                 call_in(store, database, &args.iter().map(String::as_bytes).collect::<Vec<_>>());
             };
             (0..300).for_each(|_| change(&mut paris, &mut rng));
-            let before = shown(&mut paris);
+            let before = visible(&mut paris);
             paris.begin_save();
             let mut writer = Writer::new(Vec::new()).unwrap();
             while let Some((chunk, is_last)) = paris.save_chunk(rng.usize(1..400)) {
@@ -186,7 +186,7 @@ mod tests {
                 }
             }
             let mut saved = restored(&writer.finish().unwrap());
-            assert_eq!(shown(&mut saved), before, "round {round}");
+            assert_eq!(visible(&mut saved), before, "round {round}");
         }
     }
 

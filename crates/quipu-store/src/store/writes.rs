@@ -15,7 +15,7 @@ use crate::format::TIMED;
 use crate::keyspace::{Content, Expiry, NEVER, Object};
 use crate::number::Number;
 use crate::types::stock::is_stock;
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, Ids, Target};
 
@@ -317,7 +317,7 @@ impl Store {
         let due = self.replay.release(&self.keys, max, |dot| {
             let site = self.incarnations.id(dot.incarnation()).node;
             let is_member = |members: &Fields| {
-                members.shown(site.as_str().as_bytes(), &self.incarnations) != Shown::Nothing
+                members.visible(site.as_str().as_bytes(), &self.incarnations) != Visible::Nothing
             };
             site == me || !members.is_some_and(is_member)
         });

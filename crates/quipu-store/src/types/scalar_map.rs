@@ -146,7 +146,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         }
     }
 
-    fn is_shown(&self) -> bool {
+    fn is_visible(&self) -> bool {
         if let Self::Large(large) = self { large.len() > 0 } else { !self.is_empty() }
     }
 

@@ -6,7 +6,7 @@ pub(crate) mod windows;
 use crate::number::{Number, parse_integer};
 use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 use crate::types::{Kind, Target};
 
 pub(crate) fn incr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -31,18 +31,18 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
         return reply(out, sum);
     }
     store.refresh(key);
-    let shown = store.of_kind(key, Kind::String)?.map(|content| content.shown(&store.incarnations));
-    let sum = whole_sum(shown.as_ref(), by, Failure::NOT_INTEGER)?;
+    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.incarnations));
+    let sum = whole_sum(visible.as_ref(), by, Failure::NOT_INTEGER)?;
     store.increment(key, &by.into());
     reply(out, sum)
 }
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
 /// then accepted.
-pub(crate) fn whole_sum(shown: Option<&Shown<'_>>, by: i64, failure: Failure) -> Result<i64> {
-    let before = match shown {
-        None | Some(Shown::Nothing) => Some(Number::ZERO),
-        Some(Shown::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
+pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, failure: Failure) -> Result<i64> {
+    let before = match visible {
+        None | Some(Visible::Nothing) => Some(Number::ZERO),
+        Some(Visible::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
         Some(string) => string.to_bytes().and_then(|bytes| parse_integer(&bytes)).map(Number::from),
     };
     let Some(before) = before else { return Err(failure) };
@@ -55,8 +55,8 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     store.of_kind(key, Kind::String)?;
     let by = decimal(args[1], Failure::INFINITE)?;
     store.refresh(key);
-    let shown = store.get(key).map(|content| content.shown(&store.incarnations));
-    let sum = sum(store, shown.as_ref(), &by, Failure::NOT_FLOAT)?;
+    let visible = store.get(key).map(|content| content.visible(&store.incarnations));
+    let sum = sum(store, visible.as_ref(), &by, Failure::NOT_FLOAT)?;
     store.increment(key, &by);
     reply(out, sum.to_string())
 }
@@ -69,8 +69,13 @@ pub(crate) fn decimal(text: &[u8], infinite: Failure) -> Result<Number> {
 }
 
 /// Returns the result of a decimal increment.
-pub(crate) fn sum(store: &Store, shown: Option<&Shown<'_>>, by: &Number, failure: Failure) -> Result<Number> {
-    let before = shown.map_or(Some(Number::ZERO), Shown::to_number).ok_or(failure)?;
+pub(crate) fn sum(
+    store: &Store,
+    visible: Option<&Visible<'_>>,
+    by: &Number,
+    failure: Failure,
+) -> Result<Number> {
+    let before = visible.map_or(Some(Number::ZERO), Visible::to_number).ok_or(failure)?;
     let sum = before.checked_plus(by).ok_or(Failure::INFINITE)?;
     if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(Failure::TOO_WIDE) }
 }

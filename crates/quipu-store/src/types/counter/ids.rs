@@ -293,7 +293,7 @@ impl Container for Ids {
         self.table.is_empty() && self.excluded.is_empty()
     }
 
-    fn is_shown(&self) -> bool {
+    fn is_visible(&self) -> bool {
         false
     }
 

@@ -9,7 +9,7 @@ use crate::protocol::{
 };
 use crate::store::Store;
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 use crate::types::{Change, Target};
 
 pub(crate) fn hset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -58,7 +58,7 @@ pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 pub(crate) fn hget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.field(args[0], args[1])?.and_then(|shown| shown.to_bytes()))
+    reply(out, store.field(args[0], args[1])?.and_then(|visible| visible.to_bytes()))
 }
 
 pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -68,7 +68,7 @@ pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         if out.is_full() {
             break;
         }
-        store.field(args[0], field)?.and_then(|shown| shown.to_bytes()).write_to(out);
+        store.field(args[0], field)?.and_then(|visible| visible.to_bytes()).write_to(out);
     }
     Ok(())
 }
@@ -78,8 +78,8 @@ pub(crate) fn hexists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn hstrlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
-    let shown = store.field(args[0], args[1])?;
-    reply(out, shown.as_ref().and_then(Shown::to_bytes).map_or(0, |value| value.len()))
+    let visible = store.field(args[0], args[1])?;
+    reply(out, visible.as_ref().and_then(Visible::to_bytes).map_or(0, |value| value.len()))
 }
 
 pub(crate) fn hlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
@@ -117,8 +117,8 @@ pub(crate) fn hvals(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
     let by = integer(args[2])?;
-    let shown = store.field(key, field)?;
-    let sum = whole_sum(shown.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
+    let visible = store.field(key, field)?;
+    let sum = whole_sum(visible.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
     store.refresh(key);
     increment_field(store, key, field, Number::from(by));
     reply(out, sum)
@@ -127,8 +127,8 @@ pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
     let by = decimal(args[2], Failure::new("ERR value is NaN or Infinity"))?;
-    let shown = store.field(key, field)?;
-    let sum = sum(store, shown.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
+    let visible = store.field(key, field)?;
+    let sum = sum(store, visible.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
     store.refresh(key);
     increment_field(store, key, field, by);
     reply(out, sum.to_string())
@@ -142,8 +142,8 @@ pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
         Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found.into_iter().map(|(field, scalar)| (field, scalar.shown(&store.incarnations)));
-            (next, found.map(|(field, shown)| (field, shown.to_bytes().unwrap_or_default())).collect())
+            let found = found.into_iter().map(|(field, scalar)| (field, scalar.visible(&store.incarnations)));
+            (next, found.map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default())).collect())
         }
     };
     let found = found.iter().flat_map(|(field, value)| [*field, value]);

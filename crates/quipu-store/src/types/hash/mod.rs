@@ -15,7 +15,7 @@ use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Incarnation, Incarnations};
 use crate::collections::block::COPIED;
 use crate::collections::{Cells, Either, Table};
-use crate::types::string::Shown;
+use crate::types::string::Visible;
 
 /// Maximum number of fields, and maximum length of a name or value, of a hash that Redis stores as a listpack.
 const SMALL: (usize, usize) = (512, 64);
@@ -46,11 +46,11 @@ impl Fields {
 
     /// Returns a field as readers see it.
     #[inline]
-    pub(crate) fn shown(&self, field: &[u8], incarnations: &Incarnations) -> Shown<'_> {
+    pub(crate) fn visible(&self, field: &[u8], incarnations: &Incarnations) -> Visible<'_> {
         match self {
-            Self::Small(block) => block.find(field).map_or(Shown::Nothing, |entry| packed::shown(&entry)),
+            Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| packed::visible(&entry)),
             Self::Large(large) => {
-                large.table.get(field).map_or(Shown::Nothing, |scalar| scalar.shown(incarnations))
+                large.table.get(field).map_or(Visible::Nothing, |scalar| scalar.visible(incarnations))
             }
         }
     }
@@ -89,28 +89,28 @@ impl Fields {
     pub(crate) fn pairs(&self, incarnations: &Incarnations) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let all = match self {
             Self::Small(block) => {
-                Either::Small(block.entries().map(|entry| (entry.name, packed::shown(&entry))))
+                Either::Small(block.entries().map(|entry| (entry.name, packed::visible(&entry))))
             }
             Self::Large(large) => {
                 let fields = large.alive.from(0).filter_map(|cell| large.table.at(cell));
-                Either::Large(fields.map(|(name, scalar)| (name, scalar.shown(incarnations))))
+                Either::Large(fields.map(|(name, scalar)| (name, scalar.visible(incarnations))))
             }
         };
-        all.filter_map(|(name, shown)| Some((name, shown.to_bytes()?)))
+        all.filter_map(|(name, visible)| Some((name, visible.to_bytes()?)))
     }
 
     /// Returns a field and its value by its index in [`Self::pairs`].
     pub(crate) fn nth(&self, index: usize, incarnations: &Incarnations) -> Option<(&[u8], Cow<'_, [u8]>)> {
-        let (name, shown) = match self {
+        let (name, visible) = match self {
             Self::Small(block) => {
-                block.entries().nth(index).map(|entry| (entry.name, packed::shown(&entry)))?
+                block.entries().nth(index).map(|entry| (entry.name, packed::visible(&entry)))?
             }
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
-                (name, scalar.shown(incarnations))
+                (name, scalar.visible(incarnations))
             }
         };
-        Some((name, shown.to_bytes()?))
+        Some((name, visible.to_bytes()?))
     }
 
     /// Returns the table of the fields and the cells of those with a value, unless they are in a block.

@@ -190,7 +190,7 @@ impl Container for HllShares {
         self.0.is_empty()
     }
 
-    fn is_shown(&self) -> bool {
+    fn is_visible(&self) -> bool {
         self.0.iter().any(HllShare::is_alive)
     }
 

@@ -412,7 +412,7 @@ impl Scalar {
     /// Returns the write that readers see, unless they see a number.
     pub(crate) fn base(&self, incarnations: &Incarnations) -> Option<Dot> {
         let latest = self.latest(incarnations)?;
-        matches!(self.shown_on(Some(latest)), Shown::Bytes(_)).then_some(latest.dot)
+        matches!(self.visible_on(Some(latest)), Visible::Bytes(_)).then_some(latest.dot)
     }
 
     /// Returns the writes whose value this store lacks.
@@ -486,38 +486,38 @@ impl Scalar {
 
     /// Returns the value that readers see: the latest write, plus all remaining increments if the written value is a number.
     #[inline]
-    pub(crate) fn shown(&self, incarnations: &Incarnations) -> Shown<'_> {
+    pub(crate) fn visible(&self, incarnations: &Incarnations) -> Visible<'_> {
         match self.only_write() {
-            Some(write) => Shown::Bytes(write.value.bytes()),
-            None => self.shown_on(self.latest(incarnations)),
+            Some(write) => Visible::Bytes(write.value.bytes()),
+            None => self.visible_on(self.latest(incarnations)),
         }
     }
 
     /// Returns the value that readers see if `latest` is the latest write.
-    fn shown_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Shown<'a> {
+    fn visible_on<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
         let string = match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
             Some(bits) => match bits.on(latest) {
-                Cow::Borrowed(bytes) => Shown::Bytes(bytes),
-                Cow::Owned(bytes) => Shown::Text(bytes),
+                Cow::Borrowed(bytes) => Visible::Bytes(bytes),
+                Cow::Owned(bytes) => Visible::Text(bytes),
             },
-            None => latest.map_or(Shown::Nothing, |write| Shown::Bytes(write.value.bytes())),
+            None => latest.map_or(Visible::Nothing, |write| Visible::Bytes(write.value.bytes())),
         };
         if !self.has_sums() {
             return string;
         }
         let sum = self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
         match string.to_number() {
-            Some(base) => Shown::Sum(base.plus(&sum)),
+            Some(base) => Visible::Sum(base.plus(&sum)),
             None => string,
         }
     }
 
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
-    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Shown<'_>> {
+    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present().collect();
         ordered::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(incarnations)));
         let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
-        latest.into_iter().map(|write| self.shown_on(write)).collect()
+        latest.into_iter().map(|write| self.visible_on(write)).collect()
     }
 
     /// Returns true if there is one written value without increments.
@@ -610,7 +610,7 @@ impl More {
 
 /// The content of a scalar, as a reader sees it.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Shown<'a> {
+pub(crate) enum Visible<'a> {
     Nothing,
     Bytes(&'a [u8]),
     /// A string that was assembled from a written value and changed bits.
@@ -618,7 +618,7 @@ pub(crate) enum Shown<'a> {
     Sum(Number),
 }
 
-impl<'a> Shown<'a> {
+impl<'a> Visible<'a> {
     /// Returns the bytes that `GET` replies with.
     pub(crate) fn to_bytes(&self) -> Option<Cow<'a, [u8]>> {
         match self {

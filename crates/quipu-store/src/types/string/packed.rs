@@ -11,7 +11,7 @@
 //! the field.
 
 use super::value::{ScalarWrite, Value};
-use super::{Folded, Increments, More, Scalar, Shown, is_seen};
+use super::{Folded, Increments, More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Block;
 use crate::collections::block::{BYTES, BlockEntry, ENTRIES, Origin, Packed};
@@ -137,14 +137,14 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
 
 /// Returns the field of a hash as readers see it.
 #[inline]
-pub(crate) fn shown<'a>(entry: &BlockEntry<'a>) -> Shown<'a> {
+pub(crate) fn visible<'a>(entry: &BlockEntry<'a>) -> Visible<'a> {
     match decode(entry.form, entry.value) {
-        (Some(bytes), None) => Shown::Bytes(bytes),
+        (Some(bytes), None) => Visible::Bytes(bytes),
         (Some(bytes), Some(sum)) => match Number::parse(bytes) {
-            Some(base) => Shown::Sum(base.plus(&sum)),
-            None => Shown::Bytes(bytes),
+            Some(base) => Visible::Sum(base.plus(&sum)),
+            None => Visible::Bytes(bytes),
         },
-        (None, sum) => Shown::Sum(sum.unwrap_or(Number::ZERO)),
+        (None, sum) => Visible::Sum(sum.unwrap_or(Number::ZERO)),
     }
 }
 
