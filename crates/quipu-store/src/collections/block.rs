@@ -16,7 +16,7 @@ use crate::causal::{Dot, Incarnation};
 use crate::varint::{folded, take, unfolded, write};
 
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
-pub(crate) const COPIED: usize = 16;
+pub(crate) const OVERHEAD: usize = 16;
 
 /// Maximum number of entries of a block or a chunk.
 pub(crate) const ENTRIES: usize = 64;
@@ -92,8 +92,8 @@ impl<V: Packed> Block<V> {
     }
 
     /// Returns the approximate size in a snapshot of the store, in bytes.
-    pub(crate) fn image_size(&self) -> usize {
-        self.size() + COPIED * self.entries().count()
+    pub(crate) fn snapshot_size(&self) -> usize {
+        self.size() + OVERHEAD * self.entries().count()
     }
 
     /// Returns the encoded entries.

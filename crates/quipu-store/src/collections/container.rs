@@ -10,7 +10,7 @@ use crate::causal::{Dot, Incarnations, Sides};
 /// Entries in numbered cells, each with the changes that wrote it. New hash tables depend on the argument `seed`.
 pub(crate) trait Container {
     /// Entries in a snapshot of the store. Their encoding never changes.
-    type Image<'a>: Serialize + Deserialize<'a>
+    type Snapshot<'a>: Serialize + Deserialize<'a>
     where
         Self: Sized;
 
@@ -64,12 +64,12 @@ pub(crate) trait Container {
     fn size_at(&self, cell: u32) -> usize;
 
     /// Returns the entries in a range of cells, for a snapshot.
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_>
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_>
     where
         Self: Sized;
 
     /// Adds entries of a snapshot. `name` converts their dots into those of this store.
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot)
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot)
     where
         Self: Sized;
 }

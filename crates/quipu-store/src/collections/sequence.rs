@@ -11,7 +11,7 @@ use std::ops::Range;
 
 use serde_bytes::Bytes;
 
-use super::block::{BYTES, COPIED, ENTRIES};
+use super::block::{BYTES, ENTRIES, OVERHEAD};
 use super::chunk::{Element, Elements, SimplePosition, Write, Writer, replace};
 use super::container::Container;
 use super::lazy_free::LARGE;
@@ -324,7 +324,7 @@ impl<S: SimplePosition> Sequence<S> {
 
 impl<S: SimplePosition> Container for Sequence<S> {
     /// Chunks.
-    type Image<'a> = Vec<&'a Bytes>;
+    type Snapshot<'a> = Vec<&'a Bytes>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -393,10 +393,10 @@ impl<S: SimplePosition> Container for Sequence<S> {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.cell(cell).map_or(0, |chunk| COPIED + chunk.len())
+        self.cell(cell).map_or(0, |chunk| OVERHEAD + chunk.len())
     }
 
-    fn copied(&self, cells: Range<u32>) -> Vec<&Bytes> {
+    fn snapshot(&self, cells: Range<u32>) -> Vec<&Bytes> {
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
         (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
     }

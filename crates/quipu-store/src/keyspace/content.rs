@@ -16,9 +16,9 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use super::expiries::NEVER;
-use super::object::{Image, MoreImage, Object, chunk_of};
+use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
 use crate::causal::{Incarnation, Incarnations};
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
@@ -361,31 +361,37 @@ impl<'a> Content<'a> {
     pub(crate) fn chunk(self, from: u32, room: usize) -> (Option<u32>, usize) {
         match self {
             Self::Object(object) => object.chunk(from, room),
-            _ => chunk_of(&self.visible_part().into_iter(), COPIED, from, room),
+            _ => chunk_of(&self.visible_part().into_iter(), OVERHEAD, from, room),
         }
     }
 
     /// Returns the content with a range of cells, for a snapshot of the store.
-    pub(crate) fn image(self, cells: &Range<u32>) -> Image<'a> {
-        let rest = Image::default();
+    pub(crate) fn snapshot(self, cells: &Range<u32>) -> ObjectSnapshot<'a> {
+        let rest = ObjectSnapshot::default();
         match self {
-            Self::Object(object) => object.image(cells),
-            Self::Counter(partials) => Image { scalar: Cow::Owned(Scalar::of_partials(partials)), ..rest },
-            Self::Hash(fields) => Image { fields: fields.copied(cells.clone()), ..rest },
-            Self::Set(members) => Image { members: members.copied(cells.clone()), ..rest },
+            Self::Object(object) => object.snapshot(cells),
+            Self::Counter(partials) => {
+                ObjectSnapshot { scalar: Cow::Owned(Scalar::of_partials(partials)), ..rest }
+            }
+            Self::Hash(fields) => ObjectSnapshot { fields: fields.snapshot(cells.clone()), ..rest },
+            Self::Set(members) => ObjectSnapshot { members: members.snapshot(cells.clone()), ..rest },
             Self::SortedSet(_) | Self::List(_) => rest,
         }
     }
 
-    /// Returns what format 5 has added to the image of a range of cells, if there is any.
-    pub(crate) fn more_image(self, cells: &Range<u32>, incarnations: &Incarnations) -> Option<MoreImage<'a>> {
+    /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
+    pub(crate) fn parts_snapshot(
+        self,
+        cells: &Range<u32>,
+        incarnations: &Incarnations,
+    ) -> Option<PartsSnapshot<'a>> {
         let part = match self {
-            Self::Object(object) => return object.more_image(cells, incarnations),
+            Self::Object(object) => return object.parts_snapshot(cells, incarnations),
             Self::Counter(_) | Self::Hash(_) | Self::Set(_) => return None,
-            Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.copied(cells.clone())),
-            Self::List(list) => AnySnapshot::List(list.copied(cells.clone())),
+            Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.snapshot(cells.clone())),
+            Self::List(list) => AnySnapshot::List(list.snapshot(cells.clone())),
         };
-        Some(MoreImage { parts: vec![part], ..MoreImage::default() })
+        Some(PartsSnapshot { parts: vec![part], ..PartsSnapshot::default() })
     }
 
     /// The content without anything that depends on the site.

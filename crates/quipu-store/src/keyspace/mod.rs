@@ -35,7 +35,7 @@ use content::{Contents, Short};
 pub(crate) use expiries::{Expiry, NEVER};
 use ids::CountersWithIds;
 use moves::Moves;
-pub(crate) use object::{Env, Image, MoreImage, Object};
+pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use rdb::put_content;
 pub(crate) use uses::Measure;
 use uses::Uses;

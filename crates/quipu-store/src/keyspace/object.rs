@@ -13,7 +13,7 @@ use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
 use crate::collections::Container;
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
 use crate::types::counter::partial_sum::PackedSum;
@@ -46,20 +46,20 @@ pub(crate) struct Env<'a> {
 
 /// The encoding of an object, or of a part of one, in a snapshot of the store. This is all that format 4 knows.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Image<'a> {
+pub(crate) struct ObjectSnapshot<'a> {
     pub(crate) scalar: Cow<'a, Scalar>,
     #[serde(borrow)]
-    pub(crate) fields: <Fields as Container>::Image<'a>,
+    pub(crate) fields: <Fields as Container>::Snapshot<'a>,
     #[serde(borrow)]
-    pub(crate) members: <Members as Container>::Image<'a>,
+    pub(crate) members: <Members as Container>::Snapshot<'a>,
     #[serde(borrow)]
-    pub(crate) hlls: <HllShares as Container>::Image<'a>,
+    pub(crate) hlls: <HllShares as Container>::Snapshot<'a>,
     pub(crate) expiries: Vec<(Dot, u64)>,
 }
 
 /// Further content of an object in a snapshot of format 5.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct MoreImage<'a> {
+pub(crate) struct PartsSnapshot<'a> {
     #[serde(borrow)]
     pub(crate) parts: Vec<AnySnapshot<'a>>,
     /// The times at which the expiries began, if they do not follow from the rest.
@@ -338,30 +338,30 @@ pub(crate) fn chunk_of<'a>(
 impl Object {
     /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
     pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
-        chunk_of(&self.all_parts().map(|part| &**part), COPIED + self.scalar.size(), from, room)
+        chunk_of(&self.all_parts().map(|part| &**part), OVERHEAD + self.scalar.size(), from, room)
     }
 
     /// Returns the content with a range of cells, for a snapshot of the store. If the range does not begin at 0, the cells are
     /// all there is.
-    pub(crate) fn image(&self, cells: &Range<u32>) -> Image<'_> {
+    pub(crate) fn snapshot(&self, cells: &Range<u32>) -> ObjectSnapshot<'_> {
         let rest = (cells.start == 0).then_some(self);
-        Image {
+        ObjectSnapshot {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
-            fields: self.part::<Fields>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
-            members: self.part::<Members>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
-            hlls: self.part::<HllShares>().map(|part| part.copied(cells.clone())).unwrap_or_default(),
+            fields: self.part::<Fields>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
+            members: self.part::<Members>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
+            hlls: self.part::<HllShares>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
             expiries: rest.into_iter().flat_map(|all| all.expiries.iter().map(untimed)).collect(),
         }
     }
 
-    /// Returns what format 5 has added to the image of a range of cells, if there is any.
-    pub(crate) fn more_image(
+    /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
+    pub(crate) fn parts_snapshot(
         &self,
         cells: &Range<u32>,
         incarnations: &Incarnations,
-    ) -> Option<MoreImage<'_>> {
+    ) -> Option<PartsSnapshot<'_>> {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Hll);
-        let parts: Vec<_> = newer.map(|part| part.copied(cells.clone())).collect();
+        let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
         let follows = |one: &Expiry| one.since == self.default_since(one.dot, incarnations);
         let sinces = if is_first && !self.expiries.iter().all(follows) {
@@ -371,24 +371,24 @@ impl Object {
         };
         let expired = self.expired.as_ref().map(|expired| {
             let scalar = if is_first { Cow::Borrowed(&expired.content.scalar) } else { Cow::default() };
-            let parts = expired.content.parts.iter().map(|part| part.copied(cells.clone()));
+            let parts = expired.content.parts.iter().map(|part| part.snapshot(cells.clone()));
             (scalar, parts.collect())
         });
-        let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_image);
+        let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_snapshot);
         let bits = std::array::from_fn(|_| strings.next().flatten());
         let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && bits == [None, None];
-        (!is_empty).then_some(MoreImage { parts, sinces, expired, bits })
+        (!is_empty).then_some(PartsSnapshot { parts, sinces, expired, bits })
     }
 
     /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
     pub(crate) fn restore(
         &mut self,
-        image: Image<'_>,
-        more: Option<MoreImage<'_>>,
+        snapshot: ObjectSnapshot<'_>,
+        more: Option<PartsSnapshot<'_>>,
         name: &impl Fn(Dot) -> Dot,
         env: Env<'_>,
     ) {
-        let Image { scalar, fields, members, hlls, expiries } = image;
+        let ObjectSnapshot { scalar, fields, members, hlls, expiries } = snapshot;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
@@ -405,7 +405,7 @@ impl Object {
         for part in fields.into_iter().chain(members).chain(hlls) {
             self.parts.restore(part, name, env.seed);
         }
-        if let Some(MoreImage { parts, expired, bits: [bits, old_bits], .. }) = more {
+        if let Some(PartsSnapshot { parts, expired, bits: [bits, old_bits], .. }) = more {
             self.scalar.restore_bits(bits, name);
             for part in parts {
                 self.parts.restore(part, name, env.seed);

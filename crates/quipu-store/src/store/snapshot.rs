@@ -26,7 +26,7 @@ use crate::causal::{Dot, Incarnations, Times};
 use crate::database::RESERVED;
 use crate::format::{SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
-use crate::keyspace::{Env, Image, Keyspace, MoreImage, Object};
+use crate::keyspace::{Env, Keyspace, Object, ObjectSnapshot, PartsSnapshot};
 use crate::types::Change;
 
 /// The place at which a chunk of a snapshot begins. The default is that of the first chunk.
@@ -64,12 +64,12 @@ struct SnapshotChunk<'a> {
     /// True if the first key has further cells of the previous chunk's last one.
     continues: bool,
     #[serde(borrow)]
-    keys: Vec<(&'a Bytes, Image<'a>)>,
+    keys: Vec<(&'a Bytes, ObjectSnapshot<'a>)>,
 }
 
 /// The content that format 4 does not know, with the index of its key in the chunk. It follows the chunk, unless there is
 /// none.
-type ChunkExtension<'a> = Vec<(usize, MoreImage<'a>)>;
+type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
 /// The approximate size of a chunk, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -122,12 +122,14 @@ impl Store {
             cell += 1;
             part = 0;
         }
-        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.image(part)));
+        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
         let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = encode(&chunk, Vec::new());
         let more = contents.iter().enumerate();
         let more: ChunkExtension<'_> = more
-            .filter_map(|(at, (_, content, part))| Some((at, content.more_image(part, &self.incarnations)?)))
+            .filter_map(|(at, (_, content, part))| {
+                Some((at, content.parts_snapshot(part, &self.incarnations)?))
+            })
             .collect();
         if !more.is_empty() {
             bytes = encode(&more, bytes);

@@ -143,7 +143,7 @@ macro_rules! types {
         /// Entries of one type in a snapshot of the store.
         #[derive(serde::Serialize, serde::Deserialize)]
         pub(crate) enum AnySnapshot<'a> {
-            $($(#[$only])* $kind(#[serde(borrow)] <$content as Container>::Image<'a>),)*
+            $($(#[$only])* $kind(#[serde(borrow)] <$content as Container>::Snapshot<'a>),)*
         }
 
         impl AnyChange<'_> {
@@ -185,9 +185,9 @@ macro_rules! types {
             }
 
             /// Returns the entries in a range of cells, for a snapshot.
-            pub(crate) fn copied(&self, cells: std::ops::Range<u32>) -> AnySnapshot<'_> {
+            pub(crate) fn snapshot(&self, cells: std::ops::Range<u32>) -> AnySnapshot<'_> {
                 match self {
-                    $($(#[$only])* Self::$kind(part) => AnySnapshot::$kind(part.copied(cells)),)*
+                    $($(#[$only])* Self::$kind(part) => AnySnapshot::$kind(part.snapshot(cells)),)*
                 }
             }
         }

@@ -133,7 +133,7 @@ impl<T: ScalarTable> ScalarMap<T> {
 }
 
 impl<T: ScalarTable> Container for ScalarMap<T> {
-    type Image<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
+    type Snapshot<'a> = Vec<(&'a Bytes, Cow<'a, Scalar>)>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -203,13 +203,13 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Small(block) if cell == 0 => block.image_size(),
+            Self::Small(block) if cell == 0 => block.snapshot_size(),
             Self::Small(_) => 0,
             Self::Large(large) => large.size_at(cell),
         }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         let entry = |(name, scalar)| (Bytes::new(name), scalar);
         match self {
             Self::Small(_) => self.iter().filter(|_| cells.contains(&0)).map(entry).collect(),
@@ -217,7 +217,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         }
     }
 
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         let large = self.large_mut(0);
         for (key, mut scalar) in snapshot {
             scalar.to_mut().rename(name);

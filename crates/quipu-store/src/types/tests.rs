@@ -13,7 +13,7 @@ use serde_bytes::Bytes;
 use super::change::{Change, FieldSum};
 use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, Incarnations, Sides};
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
 use crate::testing::{pass, say, store};
 use crate::{Cursor, Receipt, Reply, Store};
@@ -157,7 +157,7 @@ impl Part for Notes {
 }
 
 impl Container for Notes {
-    type Image<'a> = Vec<(Dot, &'a Bytes)>;
+    type Snapshot<'a> = Vec<(Dot, &'a Bytes)>;
 
     fn new(_: u64) -> Self {
         Self(Slab::default())
@@ -189,15 +189,15 @@ impl Container for Notes {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| COPIED + note.len())
+        self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| OVERHEAD + note.len())
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         let notes = cells.map_while(|cell| self.0.get(cell)).flatten();
         notes.map(|(dot, note)| (*dot, Bytes::new(note))).collect()
     }
 
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         for (dot, note) in snapshot {
             self.add(name(dot), note);
         }

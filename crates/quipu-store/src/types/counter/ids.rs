@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Table};
 use crate::number::Number;
 use crate::types::change::FieldSum;
@@ -69,14 +69,14 @@ pub(crate) struct Ids {
 
 /// Ids in a snapshot.
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct IdsImage {
-    ids: Vec<IdImage>,
+pub(crate) struct IdsSnapshot {
+    ids: Vec<IdSnapshot>,
     excluded: BTreeMap<Dot, i64>,
     removed: Vec<Dot>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct IdImage {
+struct IdSnapshot {
     id: Digest,
     #[serde(deserialize_with = "crate::types::small_vec")]
     increments: IdIncrements,
@@ -258,7 +258,7 @@ impl Part for Ids {
 }
 
 impl Container for Ids {
-    type Image<'a> = IdsImage;
+    type Snapshot<'a> = IdsSnapshot;
 
     fn new(seed: u64) -> Self {
         Self {
@@ -302,24 +302,24 @@ impl Container for Ids {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.table.at(cell).map_or(0, |(_, increments)| COPIED * (1 + increments.len()))
+        self.table.at(cell).map_or(0, |(_, increments)| OVERHEAD * (1 + increments.len()))
     }
 
-    fn copied(&self, cells: Range<u32>) -> IdsImage {
+    fn snapshot(&self, cells: Range<u32>) -> IdsSnapshot {
         let ids = self.table.range(cells.clone());
         let ids = ids.filter_map(|(_, id, increments)| {
-            Some(IdImage { id: id.try_into().ok()?, increments: increments.clone() })
+            Some(IdSnapshot { id: id.try_into().ok()?, increments: increments.clone() })
         });
         let rest = Some(self).filter(|_| cells.start == 0);
-        IdsImage {
+        IdsSnapshot {
             ids: ids.collect(),
             excluded: rest.map(|all| all.excluded.clone()).unwrap_or_default(),
             removed: rest.map(|all| all.removed.clone()).unwrap_or_default(),
         }
     }
 
-    fn restore(&mut self, snapshot: IdsImage, name: &impl Fn(Dot) -> Dot) {
-        for IdImage { id, mut increments } in snapshot.ids {
+    fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot) {
+        for IdSnapshot { id, mut increments } in snapshot.ids {
             increments.iter_mut().for_each(|increment| increment.dot = name(increment.dot));
             self.add(&id, &increments);
         }

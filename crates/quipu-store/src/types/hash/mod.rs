@@ -13,7 +13,7 @@ use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Incarnation, Incarnations};
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::collections::{Cells, Either, Table};
 use crate::types::string::Visible;
 
@@ -143,7 +143,7 @@ impl ScalarTable for FieldTable {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.table.at(cell).map_or(0, |(name, scalar)| COPIED + name.len() + scalar.size())
+        self.table.at(cell).map_or(0, |(name, scalar)| OVERHEAD + name.len() + scalar.size())
     }
 
     fn change(&mut self, field: &[u8], change: impl FnOnce(&mut Scalar)) {

@@ -159,7 +159,7 @@ impl Part for HllShares {
 }
 
 impl Container for HllShares {
-    type Image<'a> = Cow<'a, [HllShare]>;
+    type Snapshot<'a> = Cow<'a, [HllShare]>;
 
     fn new(_: u64) -> Self {
         Self(Vec::new())
@@ -203,11 +203,11 @@ impl Container for HllShares {
         if cell == 0 { SHARE * self.0.len() } else { 0 }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         Cow::Borrowed(if cells.contains(&0) { &self.0 } else { &[] })
     }
 
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         let renamed = |share: HllShare| HllShare { last: name(share.last), ..share };
         self.0.extend(snapshot.into_owned().into_iter().map(renamed));
     }

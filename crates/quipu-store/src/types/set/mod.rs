@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
 use crate::causal::{Author, Dot, Incarnations, Sides};
-use crate::collections::block::{COPIED, ENTRIES, Origin, Packed};
+use crate::collections::block::{ENTRIES, OVERHEAD, Origin, Packed};
 use crate::collections::{Block, Container, Either, Table};
 
 /// Maximum number of members of a set that Redis stores as a list of integers.
@@ -335,7 +335,7 @@ impl Part for Members {
 }
 
 impl Container for Members {
-    type Image<'a> = Vec<Member<'a>>;
+    type Snapshot<'a> = Vec<Member<'a>>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -383,13 +383,13 @@ impl Container for Members {
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
-            Self::Small(block) if cell == 0 => block.image_size(),
+            Self::Small(block) if cell == 0 => block.snapshot_size(),
             Self::Small(_) => 0,
-            Self::Large(large) => large.table.at(cell).map_or(0, |(name, _)| COPIED + name.len()),
+            Self::Large(large) => large.table.at(cell).map_or(0, |(name, _)| OVERHEAD + name.len()),
         }
     }
 
-    fn copied(&self, cells: Range<u32>) -> Self::Image<'_> {
+    fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         let member = |(name, additions)| Member { name: Bytes::new(name), additions };
         match self {
             Self::Small(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
@@ -397,7 +397,7 @@ impl Container for Members {
         }
     }
 
-    fn restore(&mut self, snapshot: Self::Image<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         let large = self.large_mut(0);
         for member in snapshot {
             let mut additions = member.additions.into_iter().map(name);

@@ -40,14 +40,14 @@ impl Names {
         texts(names).zip(values).flat_map(|(name, value)| [name, value]).collect()
     }
 
-    pub(super) fn copied(&self) -> Vec<&Bytes> {
+    pub(super) fn snapshot(&self) -> Vec<&Bytes> {
         self.0.iter().map(|names| Bytes::new(names)).collect()
     }
 
     /// Takes the names in a snapshot over. Later chunks of a snapshot can have further ones.
-    pub(super) fn restore(&mut self, copied: &[&Bytes]) {
+    pub(super) fn restore(&mut self, snapshot: &[&Bytes]) {
         let known = self.0.len();
-        self.0.extend(copied.iter().skip(known).map(|names| Box::from(&names[..])));
+        self.0.extend(snapshot.iter().skip(known).map(|names| Box::from(&names[..])));
     }
 }
 

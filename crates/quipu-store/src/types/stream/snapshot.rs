@@ -20,7 +20,7 @@ use crate::ordered;
 
 /// A part of a stream in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct StreamImage<'a> {
+pub(crate) struct StreamSnapshot<'a> {
     #[serde(borrow)]
     entries: Vec<&'a Bytes>,
     #[serde(borrow)]
@@ -28,7 +28,7 @@ pub(crate) struct StreamImage<'a> {
     #[serde(borrow)]
     names: Vec<&'a Bytes>,
     #[serde(borrow)]
-    groups: Vec<GroupImage<'a>>,
+    groups: Vec<GroupSnapshot<'a>>,
     /// Everything else, with the first cells.
     head: Option<Head>,
 }
@@ -44,7 +44,7 @@ struct Head {
 
 /// A part of a group in a snapshot of the store.
 #[derive(Serialize, Deserialize)]
-struct GroupImage<'a> {
+struct GroupSnapshot<'a> {
     name: &'a Bytes,
     birth: u64,
     #[serde(borrow)]
@@ -105,7 +105,7 @@ impl Group {
         }
         let pending = self.pending.stored().merged(other.pending.stored(), sides);
         group.pending = PendingList::default();
-        group.pending.restore(pending.copied(0..u32::MAX), &|dot| dot);
+        group.pending.restore(pending.snapshot(0..u32::MAX), &|dot| dot);
         group
     }
 }
@@ -124,7 +124,7 @@ impl GroupHead<'_> {
 }
 
 impl Container for Stream {
-    type Image<'a> = StreamImage<'a>;
+    type Snapshot<'a> = StreamSnapshot<'a>;
 
     fn new(_: u64) -> Self {
         Self::default()
@@ -190,25 +190,25 @@ impl Container for Stream {
         self.entries.size_at(cell) + self.late.size_at(cell) + pending
     }
 
-    fn copied(&self, cells: Range<u32>) -> StreamImage<'_> {
+    fn snapshot(&self, cells: Range<u32>) -> StreamSnapshot<'_> {
         let Self { top, arrived, added, removed, .. } = *self;
         let head = Head { top, arrived, lasts: self.lasts.to_vec(), added, removed };
-        let groups = self.groups.all().map(|group| GroupImage {
+        let groups = self.groups.all().map(|group| GroupSnapshot {
             name: Bytes::new(&group.name),
             birth: group.birth,
-            pending: group.pending.stored().copied(cells.clone()),
+            pending: group.pending.stored().snapshot(cells.clone()),
             head: (cells.start == 0).then(|| group.head()),
         });
-        StreamImage {
+        StreamSnapshot {
             head: (cells.start == 0).then_some(head),
             groups: groups.collect(),
-            entries: self.entries.copied(cells.clone()),
-            late: self.late.copied(cells),
-            names: self.names.copied(),
+            entries: self.entries.snapshot(cells.clone()),
+            late: self.late.snapshot(cells),
+            names: self.names.snapshot(),
         }
     }
 
-    fn restore(&mut self, snapshot: StreamImage<'_>, name: &impl Fn(Dot) -> Dot) {
+    fn restore(&mut self, snapshot: StreamSnapshot<'_>, name: &impl Fn(Dot) -> Dot) {
         self.names.restore(&snapshot.names);
         for chunk in snapshot.entries {
             let entries = Sequence::renamed(chunk, name);
@@ -216,7 +216,7 @@ impl Container for Stream {
             self.entries.add(&entries);
         }
         self.late.restore(snapshot.late, name);
-        for GroupImage { name: group, birth, pending, head } in snapshot.groups {
+        for GroupSnapshot { name: group, birth, pending, head } in snapshot.groups {
             if let Some(head) = head {
                 self.groups.put(head.into_group(group, birth, name));
             }

@@ -297,7 +297,7 @@ impl Scalar {
     }
 
     /// Returns the changed bits for a snapshot of the store.
-    pub(crate) fn bits_image(&self) -> Option<Cow<'_, Bits>> {
+    pub(crate) fn bits_snapshot(&self) -> Option<Cow<'_, Bits>> {
         self.bits().map(Cow::Borrowed)
     }
 

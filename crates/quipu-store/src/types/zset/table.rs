@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::causal::{Author, Dot, Incarnation};
 use crate::collections::Table;
-use crate::collections::block::COPIED;
+use crate::collections::block::OVERHEAD;
 use crate::collections::order::Order;
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::scalar_map::ScalarTable;
@@ -225,8 +225,8 @@ impl ScalarTable for ScoreTable {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        let size = self.others.get(&cell).map_or(COPIED, Scalar::size);
-        self.table.at(cell).map_or(0, |(name, _)| COPIED + name.len() + size)
+        let size = self.others.get(&cell).map_or(OVERHEAD, Scalar::size);
+        self.table.at(cell).map_or(0, |(name, _)| OVERHEAD + name.len() + size)
     }
 
     fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
