@@ -1,14 +1,14 @@
 //! Stocks that several sites sell from without ever selling a unit twice.
 //!
-//! A stock is a hash. Each field is the part of one data directory, such as `paris:8f3a12bc01234567`, and counts the units
-//! that may be sold there. Only the site that runs with the directory takes from its part. Others can add to it, so a site never knows too much of its
-//! own part, and the sum of all parts is what is left.
+//! A stock is a hash. Each field is the share of one data directory, such as `paris:8f3a12bc01234567`, and counts the units
+//! that may be sold there. Only the site that runs with the directory takes from its share. Others can add to it, so a site never knows too much of its
+//! own share, and the sum of all shares is what is left.
 //!
-//! A part belongs to a directory and not to a name: a copied directory has the same name, and must not sell the same units.
+//! A share belongs to a directory and not to a name: a copied directory has the same name, and must not sell the same units.
 //!
 //! A removal takes only what its author had seen, so the receiving half of a concurrent gift survives it. Since format 6, each unit
 //! therefore belongs to a *generation*. The first `ADD` writes its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of
-//! its parts end with that. Whatever removes a unit also removes the marker, which is never written again. Parts without their marker
+//! its shares end with that. Whatever removes a unit also removes the marker, which is never written again. Shares without their marker
 //! cannot be sold.
 //!
 //! `writes.rs` reads, sells and moves units, and `commands.rs` has `QUIPU.STOCK`.
@@ -23,7 +23,7 @@ use super::hash::Fields;
 /// Number of hexadecimal digits of the time at which a generation began, and of the random number that follows it.
 const DIGITS: usize = 12;
 
-/// The data directories from whose parts sites sell.
+/// The data directories from whose shares sites sell.
 #[derive(Clone, Debug, Default)]
 pub struct Directories {
     /// The numbers of this site's directory, and of those that it has replaced.
@@ -39,7 +39,7 @@ pub struct Directories {
 pub struct Stock {
     /// The units that this site can sell.
     pub here: i64,
-    /// The parts of the other members.
+    /// The shares of the other members.
     pub others: BTreeMap<String, i64>,
     /// The units that nobody can sell: those of copied directories and forgotten sites, and those added to a stock that was removed.
     pub lost: i64,
@@ -47,18 +47,18 @@ pub struct Stock {
 
 /// The fields of a stock.
 #[derive(Default)]
-struct StockParts {
+struct StockFields {
     /// The generations that have a marker, ascending.
     generations: Vec<String>,
-    /// The parts that can be sold.
-    valid: Vec<StockPart>,
-    /// The sum of the other parts. Both halves of a gift cancel out.
+    /// The shares that can be sold.
+    valid: Vec<StockShare>,
+    /// The sum of the other shares. Both halves of a gift cancel out.
     removed: i64,
 }
 
 /// The units of one generation that may be sold with one directory.
-struct StockPart {
-    /// The site that ran with the directory when the part was made.
+struct StockShare {
+    /// The site that ran with the directory when the share was made.
     site: String,
     directory: u64,
     /// The name of the marker, or an empty one if the stock is older than format 6.
@@ -66,7 +66,7 @@ struct StockPart {
     count: i64,
 }
 
-impl StockPart {
+impl StockShare {
     /// Returns the name of the field.
     fn name(&self) -> String {
         name_of(&self.site, self.directory, &self.generation)
@@ -79,7 +79,7 @@ impl Directories {
         Self { own: vec![number], ..Self::default() }
     }
 
-    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know every sale from the parts of
+    /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know every sale from the shares of
     /// these directories, and no other site may use them. Without this call, each incarnation has a new directory.
     pub fn set_own(&mut self, numbers: Vec<u64>) {
         self.own = numbers;
@@ -101,7 +101,7 @@ impl Directories {
         std::mem::replace(&mut self.has_traded, false)
     }
 
-    /// Returns true if this site sells from the parts of a directory.
+    /// Returns true if this site sells from the shares of a directory.
     fn is_own(&self, directory: u64) -> bool {
         self.own.contains(&directory)
     }
@@ -115,7 +115,7 @@ impl Directories {
         self.has_traded = true;
     }
 
-    /// Returns the site that runs with a directory, if that is known. `site` is the one that ran with it when its part was made.
+    /// Returns the site that runs with a directory, if that is known. `site` is the one that ran with it when its share was made.
     fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
         owner.map(|(site, _)| &**site).or_else(|| (!self.others.contains_key(site)).then_some(site))
@@ -125,18 +125,18 @@ impl Directories {
 impl Stock {
     /// Returns the number of units that are left.
     pub fn left(&self) -> i64 {
-        self.others.values().fold(self.here, |sum, part| sum.saturating_add(*part))
+        self.others.values().fold(self.here, |sum, share| sum.saturating_add(*share))
     }
 
     /// Returns the reason for which a buyer is refused, if the sites for which `is_reachable` is true have too little. Sites that
     /// cannot be reached may have more than is known.
     pub fn refusal(&self, wanted: i64, is_reachable: impl Fn(&str) -> bool) -> Option<String> {
         let (near, away): (Vec<_>, Vec<_>) = self.others.iter().partition(|(site, _)| is_reachable(site));
-        let left = near.iter().fold(self.here, |sum, (_, part)| sum.saturating_add(**part));
+        let left = near.iter().fold(self.here, |sum, (_, share)| sum.saturating_add(**share));
         if left >= wanted {
             return None;
         }
-        let away: Vec<String> = away.iter().map(|(site, part)| format!("{site} ({part})")).collect();
+        let away: Vec<String> = away.iter().map(|(site, share)| format!("{site} ({share})")).collect();
         Some(match &away[..] {
             [] => format!("SOLDOUT {left} left"),
             _ => format!("UNREACHABLE {left} left here; no link to {}", away.join(", ")),
@@ -148,13 +148,18 @@ fn name_of(site: &str, directory: u64, generation: &str) -> String {
     format!("{site}:{directory:016x}{generation}")
 }
 
-/// Reads the field of a part.
-fn part_of(field: &str, count: i64) -> Option<StockPart> {
+/// Reads the field of a share.
+fn share_of(field: &str, count: i64) -> Option<StockShare> {
     let (site, rest) = field.rsplit_once(':')?;
     let (directory, generation) = rest.split_at_checked(16)?;
     let directory = u64::from_str_radix(directory, 16).ok()?;
     let is_valid = generation.is_empty() || beginning_of(generation).is_some();
-    is_valid.then(|| StockPart { site: site.to_owned(), directory, generation: generation.to_owned(), count })
+    is_valid.then(|| StockShare {
+        site: site.to_owned(),
+        directory,
+        generation: generation.to_owned(),
+        count,
+    })
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.
@@ -164,8 +169,8 @@ fn beginning_of(marker: &str) -> Option<u64> {
     u64::from_str_radix(&marker.strip_prefix('@').filter(is_valid)?[..DIGITS], 16).ok()
 }
 
-/// Returns true if a hash has parts of a stock.
+/// Returns true if a hash has shares of a stock.
 pub(crate) fn is_stock(fields: &Fields) -> bool {
     let mut names = fields.counters().map(|(field, _)| std::str::from_utf8(field));
-    names.any(|field| field.is_ok_and(|field| part_of(field, 0).is_some()))
+    names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))
 }

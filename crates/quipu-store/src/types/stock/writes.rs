@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{DIGITS, Stock, StockPart, StockParts, beginning_of, name_of, part_of};
+use super::{DIGITS, Stock, StockFields, StockShare, beginning_of, name_of, share_of};
 use crate::causal::interval;
 use crate::format::GENERATIONS;
 use crate::number::{Number, parse_integer};
@@ -17,17 +17,17 @@ const MAX_WAIT: u64 = 20_000;
 
 /// Returns a stock. Without the key there is nothing left.
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
-    let StockParts { valid, removed, .. } = parts(store, name)?;
+    let StockFields { valid, removed, .. } = shares(store, name)?;
     let others = ordered::collect(other_sites(store).map(|site| (site, 0)));
     let mut stock = Stock { here: 0, others, lost: removed.max(0) };
-    for StockPart { site, directory, count, .. } in valid {
+    for StockShare { site, directory, count, .. } in valid {
         let owner = store.directories.owner_of(&site, directory);
         let sum = match owner.and_then(|owner| stock.others.get_mut(owner)) {
             _ if store.directories.is_own(directory) => &mut stock.here,
             Some(others) => others,
             None => &mut stock.lost,
         };
-        // Without generations, a sale at the same time as a removal of the key leaves a negative part.
+        // Without generations, a sale at the same time as a removal of the key leaves a negative share.
         *sum = sum.saturating_add(count.max(0));
     }
     Ok(stock)
@@ -45,33 +45,33 @@ pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
     stocks.filter(|(_, units)| *units > 0).collect()
 }
 
-/// Adds units to this site's part.
+/// Adds units to this site's share.
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.refresh(name);
-    let StockParts { generations, valid, .. } = parts(store, name).unwrap_or_default();
+    let StockFields { generations, valid, .. } = shares(store, name).unwrap_or_default();
     let generation = match generations.into_iter().find(|generation| has_reached(store, generation)) {
         Some(generation) => generation,
-        None if store.format() < GENERATIONS || valid.iter().any(|part| part.generation.is_empty()) => {
+        None if store.format() < GENERATIONS || valid.iter().any(|share| share.generation.is_empty()) => {
             String::new()
         }
         None => begin_generation(store, name),
     };
     let field = name_of(store.id().node.as_str(), store.directories.own(), &generation);
     // What is missing was sold from a stock that others had removed.
-    let missing = valid.iter().find(|part| part.name() == field).map_or(0, |part| part.count.min(0));
+    let missing = valid.iter().find(|share| share.name() == field).map_or(0, |share| share.count.min(0));
     increment_field(store, name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
 }
 
-/// Takes units from this site's parts, and returns how many are of each generation. Takes none if it has too few for now.
+/// Takes units from this site's shares, and returns how many are of each generation. Takes none if it has too few for now.
 pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
-    let own = parts_for(store, name, count)?;
+    let own = shares_for(store, name, count)?;
     store.refresh(name);
     let mut all = Vec::new();
-    for part in own {
-        let taken = part.count.min(count);
+    for share in own {
+        let taken = share.count.min(count);
         if taken > 0 {
-            increment_field(store, name, part.name().as_bytes(), Number::from(-taken));
-            all.push((part.generation, taken));
+            increment_field(store, name, share.name().as_bytes(), Number::from(-taken));
+            all.push((share.generation, taken));
             count -= taken;
         }
     }
@@ -79,7 +79,7 @@ pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Opti
     Some(all)
 }
 
-/// Moves units from this site's part to that of another site. Returns false if the other site is not linked, or this one has too
+/// Moves units from this site's share to that of another site. Returns false if the other site is not linked, or this one has too
 /// few for now.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
     let Some(directory) = linked_directory(store, site) else { return false };
@@ -97,13 +97,14 @@ pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
 
 /// Refuses another name for a stock of which others have units. They could be selling these under the old name.
 pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
-    let Ok(parts) = parts(store, name) else { return Ok(()) };
-    // Any other hash can have fields that look like parts without a generation.
-    let is_part =
-        |part: &StockPart| !part.generation.is_empty() || other_sites(store).any(|site| site == part.site);
-    let is_elsewhere = |part: &StockPart| part.count > 0 && !store.directories.is_own(part.directory);
-    match parts.valid.iter().find(|part| is_elsewhere(part) && is_part(part)) {
-        Some(StockPart { site, .. }) => Err(format!(
+    let Ok(shares) = shares(store, name) else { return Ok(()) };
+    // Any other hash can have fields that look like shares without a generation.
+    let is_share = |share: &StockShare| {
+        !share.generation.is_empty() || other_sites(store).any(|site| site == share.site)
+    };
+    let is_elsewhere = |share: &StockShare| share.count > 0 && !store.directories.is_own(share.directory);
+    match shares.valid.iter().find(|share| is_elsewhere(share) && is_share(share)) {
+        Some(StockShare { site, .. }) => Err(format!(
             "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
         ).into()),
         None => Ok(()),
@@ -112,34 +113,36 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
 
 /// Gives a stock that was just copied to a key a generation of its own. The old markers could bring back what was removed.
 pub(crate) fn renew_stock(store: &mut Store, name: &[u8]) {
-    let Some(parts) = parts(store, name).ok().filter(|parts| !parts.generations.is_empty()) else { return };
+    let Some(shares) = shares(store, name).ok().filter(|shares| !shares.generations.is_empty()) else {
+        return;
+    };
     let generation = if store.format() < GENERATIONS { String::new() } else { begin_generation(store, name) };
-    for marker in &parts.generations {
+    for marker in &shares.generations {
         store.clear_field(name, marker.as_bytes());
     }
-    for part in parts.valid {
-        store.clear_field(name, part.name().as_bytes());
-        let field = name_of(&part.site, part.directory, &generation);
-        increment_field(store, name, field.as_bytes(), part.count.into());
+    for share in shares.valid {
+        store.clear_field(name, share.name().as_bytes());
+        let field = name_of(&share.site, share.directory, &generation);
+        increment_field(store, name, field.as_bytes(), share.count.into());
     }
 }
 
 /// Returns true if this site can sell units now.
 pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
-    parts_for(store, name, count).is_some()
+    shares_for(store, name, count).is_some()
 }
 
-/// Returns the parts from which this site can sell now, if they have enough.
-fn parts_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockPart>> {
-    let mut own = parts(store, name).ok()?.valid;
-    own.retain(|part| {
-        part.count > 0 && store.directories.is_own(part.directory) && has_reached(store, &part.generation)
+/// Returns the shares from which this site can sell now, if they have enough.
+fn shares_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
+    let mut own = shares(store, name).ok()?.valid;
+    own.retain(|share| {
+        share.count > 0 && store.directories.is_own(share.directory) && has_reached(store, &share.generation)
     });
-    (own.iter().fold(0, |sum: i64, part| sum.saturating_add(part.count)) >= count).then_some(own)
+    (own.iter().fold(0, |sum: i64, share| sum.saturating_add(share.count)) >= count).then_some(own)
 }
 
 /// Reads the fields of a stock. Without the key there are none.
-fn parts(store: &Store, name: &[u8]) -> Result<StockParts> {
+fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     let mut generations = Vec::new();
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {
@@ -147,16 +150,16 @@ fn parts(store: &Store, name: &[u8]) -> Result<StockParts> {
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());
         } else {
-            valid.push(part_of(field, parse_integer(&value).unwrap_or(0)).ok_or(Failure::WRONG_TYPE)?);
+            valid.push(share_of(field, parse_integer(&value).unwrap_or(0)).ok_or(Failure::WRONG_TYPE)?);
         }
     }
     ordered::sort(&mut generations);
-    // A generation begins only where there are no older parts, so these remain of a stock that was removed.
-    let is_removed = |part: &mut StockPart| {
-        !(generations.contains(&part.generation) || generations.is_empty() && part.generation.is_empty())
+    // A generation begins only where there are no older shares, so these remain of a stock that was removed.
+    let is_removed = |share: &mut StockShare| {
+        !(generations.contains(&share.generation) || generations.is_empty() && share.generation.is_empty())
     };
-    let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, part| sum.saturating_add(part.count));
-    Ok(StockParts { generations, valid, removed })
+    let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, share| sum.saturating_add(share.count));
+    Ok(StockFields { generations, valid, removed })
 }
 
 /// Writes the marker of a new generation, and returns its name.
