@@ -35,11 +35,11 @@ pub(crate) fn take(bytes: &mut &[u8]) -> u64 {
 }
 
 /// Maps small numbers of both signs to small ones without a sign: the zigzag encoding.
-pub(crate) const fn folded(number: i64) -> u64 {
+pub(crate) const fn zigzag(number: i64) -> u64 {
     (number << 1 ^ number >> 63).cast_unsigned()
 }
 
-/// Returns the number that [`folded`] mapped.
-pub(crate) const fn unfolded(number: u64) -> i64 {
+/// Returns the number that [`zigzag`] mapped.
+pub(crate) const fn unzigzag(number: u64) -> i64 {
     (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }

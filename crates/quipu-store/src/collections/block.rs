@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use std::ops::Range;
 
 use crate::causal::{Dot, Incarnation};
-use crate::varint::{folded, take, unfolded, write};
+use crate::varint::{take, unzigzag, write, zigzag};
 
 /// Estimated size of a key, a field or a member in a snapshot, without its name and its value, in bytes.
 pub(crate) const OVERHEAD: usize = 16;
@@ -310,7 +310,7 @@ impl Origin {
 
     /// Encodes the number of a change of the same incarnation.
     pub(crate) fn pack_number(&self, dot: Dot, bytes: &mut Vec<u8>) {
-        write(bytes, folded(dot.number().cast_signed() - self.dot.number().cast_signed()));
+        write(bytes, zigzag(dot.number().cast_signed() - self.dot.number().cast_signed()));
     }
 
     /// Encodes a change.
@@ -330,7 +330,7 @@ impl Origin {
     }
 
     fn take_number_of(&self, incarnation: Incarnation, bytes: &mut &[u8]) -> Dot {
-        Dot::new(incarnation, self.dot.number().wrapping_add_signed(unfolded(take(bytes))))
+        Dot::new(incarnation, self.dot.number().wrapping_add_signed(unzigzag(take(bytes))))
     }
 }
 

@@ -11,7 +11,7 @@
 //! that are much longer than the frame.
 
 use crate::number::Number;
-use crate::varint::{folded, read, unfolded, write};
+use crate::varint::{read, unzigzag, write, zigzag};
 
 /// Longest beginning that a key takes from the previous one, in bytes.
 const COMMON: usize = 64;
@@ -43,7 +43,7 @@ impl IncrementWriter {
         let rest = &key[common..];
         write_two(&mut self.bytes, [common as u64, rest.len() as u64]);
         self.bytes.extend_from_slice(rest);
-        write_two(&mut self.bytes, [folded(total), folded(total.wrapping_sub(before))]);
+        write_two(&mut self.bytes, [zigzag(total), zigzag(total.wrapping_sub(before))]);
         self.previous.truncate(common);
         self.previous.extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
         self.count += 1;
@@ -127,8 +127,8 @@ impl<'a> IncrementReader<'a> {
         self.rest = after;
         self.key.truncate(common);
         self.key.extend_from_slice(rest);
-        let total = unfolded(self.number()?);
-        let by = unfolded(self.number()?);
+        let total = unzigzag(self.number()?);
+        let by = unzigzag(self.number()?);
         Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
     }
 

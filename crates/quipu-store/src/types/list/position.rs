@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::causal::Incarnation;
 use crate::collections::chunk::{SimplePosition, Write};
-use crate::varint::{folded, read, unfolded, write};
+use crate::varint::{read, unzigzag, write, zigzag};
 
 /// The position is that of the previous element with the next index.
 const SAME: u8 = 0;
@@ -90,7 +90,7 @@ impl SimplePosition for Step {
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
         let previous = last.replace((incarnation, self)).filter(|last| follows(*last, (incarnation, self)));
         let Some((_, last)) = previous else {
-            let numbers = [incarnation.into(), self.author.into(), folded(self.time), folded(self.number)];
+            let numbers = [incarnation.into(), self.author.into(), zigzag(self.time), zigzag(self.number)];
             numbers.into_iter().chain([self.index.into()]).for_each(|number| write(bytes, number));
             return WHOLE;
         };
@@ -105,7 +105,7 @@ impl SimplePosition for Step {
         if is_next {
             return LATER;
         }
-        write(bytes, folded(self.number.wrapping_sub(last.number)));
+        write(bytes, zigzag(self.number.wrapping_sub(last.number)));
         OTHER
     }
 
@@ -113,8 +113,8 @@ impl SimplePosition for Step {
         let mut next = || read(rest);
         let (incarnation, step) = if form == WHOLE {
             let incarnation = Incarnation::try_from(next()?).ok()?;
-            let (author, time) = (u32::try_from(next()?).ok()?, unfolded(next()?));
-            let (number, index) = (unfolded(next()?), u32::try_from(next()?).ok()?);
+            let (author, time) = (u32::try_from(next()?).ok()?, unzigzag(next()?));
+            let (number, index) = (unzigzag(next()?), u32::try_from(next()?).ok()?);
             (incarnation, Self { time, author, number, index })
         } else {
             let (incarnation, last) = (*previous)?;
@@ -126,7 +126,7 @@ impl SimplePosition for Step {
                 LATER => Self { time: time()?, number, index: 0, ..last },
                 OTHER => {
                     let time = time()?;
-                    Self { time, number: last.number.wrapping_add(unfolded(next()?)), index: 0, ..last }
+                    Self { time, number: last.number.wrapping_add(unzigzag(next()?)), index: 0, ..last }
                 }
                 _ => return None,
             };

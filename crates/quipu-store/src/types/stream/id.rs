@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::causal::Incarnation;
 use crate::collections::chunk::{SimplePosition, Write};
 use crate::types::list::position::mark_of;
-use crate::varint::{folded, read, unfolded, write};
+use crate::varint::{read, unzigzag, write, zigzag};
 
 /// The id of an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -171,7 +171,7 @@ impl SimplePosition for Added {
         if short.is_none() {
             bytes.push(flags);
         }
-        let difference = |new: u64, old: u64| folded(new.wrapping_sub(old).cast_signed());
+        let difference = |new: u64, old: u64| zigzag(new.wrapping_sub(old).cast_signed());
         for (flag, value) in [
             (INCARNATION, incarnation.into()),
             (LATER, self.id.ms.wrapping_sub(last.id.ms)),
@@ -202,7 +202,7 @@ impl SimplePosition for Added {
         let later = next(LATER)?;
         let ms = last.id.ms.wrapping_add(later.unwrap_or(0));
         let count = next(COUNT)?.unwrap_or_else(|| last.next_count(later.is_some(), mark));
-        let sum = |old: u64, difference| old.wrapping_add_signed(unfolded(difference));
+        let sum = |old: u64, difference| old.wrapping_add_signed(unzigzag(difference));
         number = next(NUMBER)?.map_or(number.wrapping_add(1), |difference| sum(number, difference));
         let arrival = next(LATE)?.map_or(0, |difference| sum(last.arrival, difference));
         let added = Self { id: Id { ms, count }, number, arrival };

@@ -17,7 +17,7 @@ use crate::collections::Block;
 use crate::collections::block::{BYTES, BlockEntry, ENTRIES, Origin, Packed};
 use crate::number::Number;
 use crate::types::Change;
-use crate::varint::{folded, take, unfolded, write};
+use crate::varint::{take, unzigzag, write, zigzag};
 
 /// Bits of the first number of a sum: the sum is folded; a part of it is removed; it is an integer of 64 bits.
 const FOLDED: u64 = 1;
@@ -86,7 +86,7 @@ fn pack_value(
         origin.pack_number(dot, bytes);
     } else {
         origin.pack(dot, bytes);
-        write(bytes, folded(at.wrapping_sub(origin.time).cast_signed()));
+        write(bytes, zigzag(at.wrapping_sub(origin.time).cast_signed()));
     }
     bytes.extend_from_slice(value);
     u8::from(!is_short)
@@ -97,7 +97,7 @@ fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
     if form == 0 {
         return (origin.take_number(bytes), origin.time);
     }
-    (origin.take(bytes), origin.time.wrapping_add_signed(unfolded(take(bytes))))
+    (origin.take(bytes), origin.time.wrapping_add_signed(unzigzag(take(bytes))))
 }
 
 impl Increments {
@@ -109,7 +109,7 @@ impl Increments {
         origin.pack(self.last, bytes);
         write(bytes, self.last.number().wrapping_sub(self.first) << 3 | flags);
         match whole {
-            Some(whole) => write(bytes, folded(whole)),
+            Some(whole) => write(bytes, zigzag(whole)),
             None => self.total.pack(bytes),
         }
         if is_removed {
@@ -130,7 +130,7 @@ impl Increments {
 /// Takes a sum after its last change: the distance of the first one with the bits, the total, and what is removed.
 fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     let first = take(bytes);
-    let total = if first & WHOLE > 0 { unfolded(take(bytes)).into() } else { Number::unpack(bytes) };
+    let total = if first & WHOLE > 0 { unzigzag(take(bytes)).into() } else { Number::unpack(bytes) };
     let removed = if first & REMOVED > 0 { (take(bytes), Number::unpack(bytes)) } else { (0, Number::ZERO) };
     (first, total, removed)
 }
