@@ -5,16 +5,16 @@ use super::key_spec::KeyRange;
 use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
-use crate::protocol::{Arguments, Failure, Output, Result};
+use crate::protocol::{Args, Failure, Output, Result};
 use crate::store::Store;
 
 /// The implementation of a command. The arguments begin after the name of the command or subcommand, and keys have their stored names.
 #[derive(Clone, Copy)]
 pub(super) enum Handler {
     /// A function that uses only the keys among its arguments.
-    OnKeys(fn(&mut Store, Arguments<'_>, &mut dyn Output) -> Result),
+    OnKeys(fn(&mut Store, Args<'_>, &mut dyn Output) -> Result),
     /// A function that also finds keys by itself, in the database of its client.
-    InDatabase(fn(&mut Store, Database, Arguments<'_>, &mut dyn Output) -> Result),
+    InDatabase(fn(&mut Store, Database, Args<'_>, &mut dyn Output) -> Result),
     /// No function. A container has only subcommands, and a script calls commands, so [`run`](crate::run) executes it.
     Nothing,
 }
@@ -22,13 +22,7 @@ pub(super) enum Handler {
 impl CommandSpec {
     /// Executes the command, unless it runs a script, and writes the reply.
     #[inline]
-    pub(crate) fn call(
-        &self,
-        store: &mut Store,
-        database: Database,
-        args: Arguments<'_>,
-        out: &mut dyn Output,
-    ) {
+    pub(crate) fn call(&self, store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) {
         if let Err(problem) = self.check(args) {
             return out.error(&problem);
         }
@@ -65,7 +59,7 @@ impl CommandSpec {
         &self,
         store: &mut Store,
         database: Database,
-        args: Arguments<'_>,
+        args: Args<'_>,
         out: &mut dyn Output,
     ) -> Result {
         let rest = &args[self.subcommand_args()..];
@@ -85,7 +79,7 @@ impl CommandSpec {
 
     /// Notes that the command has used its keys.
     #[cold]
-    fn note_uses(&self, keys: &mut Keyspace, args: Arguments<'_>) {
+    fn note_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
         // Other sites receive the change that a command has made.
         let note = if self.writes { Keyspace::note_use } else { Keyspace::note_read };
         if self.key_range == KeyRange::FIRST {

@@ -7,109 +7,109 @@ use super::key_spec::{Access, READS, REPLACES};
 use super::spec::Event;
 use crate::database::Database;
 use crate::generic::sort;
-use crate::protocol::{Arguments, is};
+use crate::protocol::{Args, is};
 use crate::store::Store;
 use crate::store::scripts::ScriptSource;
 use crate::types::stream::commands::reading::Reading;
 use crate::types::zset::commands::geo;
 
 /// Returns true if an option is among the arguments from an index on.
-fn has(args: Arguments<'_>, from: usize, option: &str) -> bool {
+fn has(args: Args<'_>, from: usize, option: &str) -> bool {
     args.iter().skip(from).any(|arg| is(arg, option))
 }
 
 /// Returns true if a home has decided the string under the first key.
-pub(super) fn is_claim(store: &Store, database: Database, args: Arguments<'_>) -> bool {
+pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     args.first().is_some_and(|key| store.is_claim(&database.name_of(key)))
 }
 
 /// Returns true unless the script says that it only reads.
-pub(super) fn can_write(store: &Store, _: Database, args: Arguments<'_>) -> bool {
+pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first().is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
 }
 
 /// Returns true unless the function says that it only reads.
-pub(super) fn can_function_write(store: &Store, _: Database, args: Arguments<'_>) -> bool {
+pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
     args.first().is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
 }
 
 /// Returns true for `SET` with `GET`.
-pub(super) fn has_get(args: Arguments<'_>) -> bool {
+pub(super) fn has_get(args: Args<'_>) -> bool {
     has(args, 2, "get")
 }
 
-pub(super) fn set_access(args: Arguments<'_>) -> Option<Access> {
+pub(super) fn set_access(args: Args<'_>) -> Option<Access> {
     (!has_get(args)).then_some(REPLACES)
 }
 
-pub(super) fn bitfield_access(args: Arguments<'_>) -> Option<Access> {
+pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
     (!has(args, 1, "set") && !has(args, 1, "incrby")).then_some(READS)
 }
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.
-pub(super) fn only_asks(args: Arguments<'_>) -> bool {
+pub(super) fn only_asks(args: Args<'_>) -> bool {
     args.first().is_some_and(|action| ["show", "count", "help"].iter().any(|name| is(action, name)))
 }
 
 /// Returns the command that pushes at the end from which `LMPOP` takes.
-pub(super) fn push_at_end(args: Arguments<'_>) -> &'static str {
+pub(super) fn push_at_end(args: Args<'_>) -> &'static str {
     let end = args.iter().rfind(|arg| is(arg, "left") || is(arg, "right"));
     if end.is_some_and(|end| is(end, "left")) { "LPUSH" } else { "RPUSH" }
 }
 
 /// Returns the command that pops at the end from which `LMOVE` takes.
-pub(super) fn pop_at_source(args: Arguments<'_>) -> &'static str {
+pub(super) fn pop_at_source(args: Args<'_>) -> &'static str {
     if is(args[2], "left") { "LPOP" } else { "RPOP" }
 }
 
-pub(super) fn sort_destination(args: Arguments<'_>) -> Range<usize> {
+pub(super) fn sort_destination(args: Args<'_>) -> Range<usize> {
     sort::target(args).map_or(0..0, |at| at..at + 1)
 }
 
-pub(super) fn geo_destination(args: Arguments<'_>) -> Range<usize> {
+pub(super) fn geo_destination(args: Args<'_>) -> Range<usize> {
     geo::target(args).map_or(0..0, |at| at..at + 1)
 }
 
 /// Returns the indexes of the keys of `XREAD`, or of `XREADGROUP` if `OF_GROUP` is true.
-pub(super) fn stream_keys<const OF_GROUP: bool>(args: Arguments<'_>) -> Range<usize> {
+pub(super) fn stream_keys<const OF_GROUP: bool>(args: Args<'_>) -> Range<usize> {
     let count = Reading::parse(args, OF_GROUP).map_or(0, |reading| reading.keys.len());
     args.len() - 2 * count..args.len() - count
 }
 
 /// Returns true if `XREADGROUP` names no stream twice. Its reply is then no larger than its keys.
-pub(super) fn has_distinct_streams(args: Arguments<'_>) -> bool {
+pub(super) fn has_distinct_streams(args: Args<'_>) -> bool {
     let mut streams = BTreeSet::new();
     stream_keys::<true>(args).all(|at| streams.insert(args[at]))
 }
 
-pub(super) fn rename_event(_: Arguments<'_>, key: usize) -> Option<Event> {
+pub(super) fn rename_event(_: Args<'_>, key: usize) -> Option<Event> {
     (key == 0).then_some(('g', "rename_from"))
 }
 
-pub(super) fn smove_event(_: Arguments<'_>, key: usize) -> Option<Event> {
+pub(super) fn smove_event(_: Args<'_>, key: usize) -> Option<Event> {
     (key == 0).then_some(('s', "srem"))
 }
 
-pub(super) fn rpoplpush_event(_: Arguments<'_>, key: usize) -> Option<Event> {
+pub(super) fn rpoplpush_event(_: Args<'_>, key: usize) -> Option<Event> {
     (key == 0).then_some(('l', "rpop"))
 }
 
-pub(super) fn lmove_event(args: Arguments<'_>, key: usize) -> Option<Event> {
+pub(super) fn lmove_event(args: Args<'_>, key: usize) -> Option<Event> {
     match key {
         0 => Some(('l', if is(args[2], "right") { "rpop" } else { "lpop" })),
         _ => is(args[3], "right").then_some(('l', "rpush")),
     }
 }
 
-pub(super) fn lmpop_event(args: Arguments<'_>, _: usize) -> Option<Event> {
+pub(super) fn lmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
     has(args, 2, "right").then_some(('l', "rpop"))
 }
 
-pub(super) fn zmpop_event(args: Arguments<'_>, _: usize) -> Option<Event> {
+pub(super) fn zmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
     has(args, 2, "max").then_some(('z', "zpopmax"))
 }
 
-pub(super) fn zadd_event(args: Arguments<'_>, _: usize) -> Option<Event> {
+pub(super) fn zadd_event(args: Args<'_>, _: usize) -> Option<Event> {
     let is_option =
         |arg: &&&[u8]| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| is(arg, option));
     args.iter().skip(1).take_while(is_option).any(|arg| is(arg, "incr")).then_some(('z', "zincr"))

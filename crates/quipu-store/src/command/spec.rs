@@ -11,7 +11,7 @@ use super::category::{self, Categories};
 use super::flag::{self, Flags};
 use super::key_spec::{self, Access, KeyRange, KeySearch, KeySpec};
 use crate::database::RESERVED;
-use crate::protocol::{Arguments, Failure, Output, is};
+use crate::protocol::{Args, Failure, Output, is};
 use crate::store::Store;
 
 /// A command of the store or of the server. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
@@ -48,20 +48,20 @@ pub struct CommandSpec {
     /// The purpose, in a few words.
     pub summary: &'static str,
     key_specs: [Option<KeySpec>; 3],
-    parse_keys: Option<fn(Arguments<'_>) -> Range<usize>>,
-    narrow_access: Option<fn(Arguments<'_>) -> Option<Access>>,
-    home: Option<fn(&Store, Database, Arguments<'_>) -> bool>,
+    parse_keys: Option<fn(Args<'_>) -> Range<usize>>,
+    narrow_access: Option<fn(Args<'_>) -> Option<Access>>,
+    home: Option<fn(&Store, Database, Args<'_>) -> bool>,
     only_reads: Option<Test>,
     hands_out: Option<Test>,
-    undo: Option<fn(Arguments<'_>) -> &'static str>,
-    source_removal: Option<fn(Arguments<'_>) -> &'static str>,
+    undo: Option<fn(Args<'_>) -> &'static str>,
+    source_removal: Option<fn(Args<'_>) -> &'static str>,
     event: Option<Event>,
-    other_event: Option<fn(Arguments<'_>, usize) -> Option<Event>>,
+    other_event: Option<fn(Args<'_>, usize) -> Option<Event>>,
     secrets: Option<(usize, &'static str)>,
 }
 
 /// A condition on the arguments.
-type Test = fn(Arguments<'_>) -> bool;
+type Test = fn(Args<'_>) -> bool;
 
 /// The class and the name of a keyspace event. The class `-` means that a change raises no event.
 pub type Event = (char, &'static str);
@@ -204,12 +204,12 @@ impl CommandSpec {
     }
 
     /// Sets the parser that finds the keys after keywords. They have the access of the last key specification.
-    pub const fn parsed_keys(self, parse: fn(Arguments<'_>) -> Range<usize>) -> Self {
+    pub const fn parsed_keys(self, parse: fn(Args<'_>) -> Range<usize>) -> Self {
         Self { parse_keys: Some(parse), ..self }
     }
 
     /// Adds the first argument as a key with an access that the options of a call can narrow.
-    pub const fn variable_key(self, access: Access, narrow: fn(Arguments<'_>) -> Option<Access>) -> Self {
+    pub const fn variable_key(self, access: Access, narrow: fn(Args<'_>) -> Option<Access>) -> Self {
         Self { narrow_access: Some(narrow), ..self.key(1, access | key_spec::VARIABLE) }
     }
 
@@ -234,7 +234,7 @@ impl CommandSpec {
     }
 
     /// Marks a command of which some calls run at the home.
-    pub const fn home_if(self, test: fn(&Store, Database, Arguments<'_>) -> bool) -> Self {
+    pub const fn home_if(self, test: fn(&Store, Database, Args<'_>) -> bool) -> Self {
         Self { home: Some(test), ..self }
     }
 
@@ -249,12 +249,12 @@ impl CommandSpec {
     }
 
     /// Marks a command that takes elements at the home. `undo` names the command that puts them back.
-    pub const fn pops(self, undo: fn(Arguments<'_>) -> &'static str) -> Self {
+    pub const fn pops(self, undo: fn(Args<'_>) -> &'static str) -> Self {
         Self { undo: Some(undo), ..self.home().hands_out_if(|_| true) }
     }
 
     /// Marks a command that moves something out of its first key. `removal` names the command that only removes it.
-    pub const fn moves(self, removal: fn(Arguments<'_>) -> &'static str) -> Self {
+    pub const fn moves(self, removal: fn(Args<'_>) -> &'static str) -> Self {
         Self { source_removal: Some(removal), ..self }
     }
 
@@ -279,7 +279,7 @@ impl CommandSpec {
     }
 
     /// Sets a function that can choose another event, from the arguments and the number of the key.
-    pub const fn or_event(self, choose: fn(Arguments<'_>, usize) -> Option<Event>) -> Self {
+    pub const fn or_event(self, choose: fn(Args<'_>, usize) -> Option<Event>) -> Self {
         Self { other_event: Some(choose), ..self }
     }
 

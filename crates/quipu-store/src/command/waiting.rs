@@ -3,7 +3,7 @@
 use super::flag;
 use super::key_spec::EXPOSES;
 use super::spec::{Blocking, CommandSpec};
-use crate::protocol::{Arguments, Replies, Reply, is, milliseconds, play, seconds};
+use crate::protocol::{Args, Replies, Reply, is, milliseconds, play, seconds};
 use crate::types::stock::commands as stock;
 use crate::types::stream::commands::reading::Reading;
 
@@ -66,12 +66,12 @@ impl CommandSpec {
     }
 
     /// Returns true for a call that reads streams with `BLOCK`.
-    pub(crate) fn has_block_option(&self, args: Arguments<'_>) -> bool {
+    pub(crate) fn has_block_option(&self, args: Args<'_>) -> bool {
         self.reading(args).is_some_and(|reading| reading.block.is_some())
     }
 
     /// Returns the parsed arguments of a call that reads streams.
-    pub(crate) fn reading<'a>(&self, args: Arguments<'a>) -> Option<Reading<'a>> {
+    pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<Reading<'a>> {
         match self.blocking? {
             Blocking::Stream => Reading::parse(args, false).ok(),
             Blocking::ConsumerGroup => Reading::parse(args, true).ok(),

@@ -3,7 +3,7 @@
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};
 use crate::keyspace::{NEVER, Object};
-use crate::protocol::{Arguments, Failure, OK, Output, Result, integer, is, reply};
+use crate::protocol::{Args, Failure, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
 
 const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
@@ -20,12 +20,7 @@ pub(super) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u
     Ok(database.name_of(key_at(name)).into_owned())
 }
 
-pub(crate) fn dbsize(
-    store: &mut Store,
-    database: Database,
-    _: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn dbsize(store: &mut Store, database: Database, _: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, count_keys(store, database))
 }
 
@@ -35,7 +30,7 @@ pub fn count_keys(store: &mut Store, database: Database) -> usize {
     store.len_of(database)
 }
 
-pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn flushall(store: &mut Store, mode: Args<'_>, out: &mut dyn Output) -> Result {
     check_mode(mode)?;
     if !store.flush() {
         clear_all(store, None);
@@ -44,12 +39,7 @@ pub(crate) fn flushall(store: &mut Store, mode: Arguments<'_>, out: &mut dyn Out
     reply(out, OK)
 }
 
-pub(crate) fn flushdb(
-    store: &mut Store,
-    database: Database,
-    mode: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn flushdb(store: &mut Store, database: Database, mode: Args<'_>, out: &mut dyn Output) -> Result {
     check_mode(mode)?;
 
     let is_alone = store.len() == store.len_of(database);
@@ -60,7 +50,7 @@ pub(crate) fn flushdb(
     reply(out, OK)
 }
 
-fn check_mode(mode: Arguments<'_>) -> Result {
+fn check_mode(mode: Args<'_>) -> Result {
     match mode {
         [] => Ok(()),
         [mode] if is(mode, "async") || is(mode, "sync") => Ok(()),
@@ -86,7 +76,7 @@ fn clear_all(store: &mut Store, place: Option<u8>) {
 }
 
 /// `MOVE key database`.
-pub(crate) fn move_key(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn move_key(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let to = name_in(store, args[1], args[0])?;
     if to == args[0] {
         return Err(SAME);
@@ -96,7 +86,7 @@ pub(crate) fn move_key(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
 }
 
 /// `SWAPDB one other`.
-pub(crate) fn swapdb(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn swapdb(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let invalid =
         |text| move |failure: Failure| if failure == OUT_OF_RANGE { failure } else { Failure::new(text) };
     let one = database_number(args[0]).map_err(invalid("ERR invalid first DB index"))?;

@@ -6,7 +6,7 @@ use quipu_rdb::{Value, open_dump, read_hll, seal_dump};
 
 use crate::format::{LISTS, SCORES, STREAMS};
 use crate::keyspace::put_content;
-use crate::protocol::{Arguments, Failure, Null, OK, OptionParser, Output, Result, reply, unsigned};
+use crate::protocol::{Args, Failure, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 use crate::types::hll::commands::add_registers;
 use crate::types::hll::hll_of;
@@ -27,7 +27,7 @@ const MALFORMED: Failure = Failure::new("ERR Bad data format");
 const VERSION: u16 = 10;
 
 /// `DUMP key`.
-pub(crate) fn dump(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let mut bytes = Vec::new();
     put_content(&mut bytes, content, None, &store.incarnations);
@@ -73,7 +73,7 @@ fn write_value(store: &mut Store, key: &[u8], value: &Value) {
 
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
 /// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
-pub(crate) fn restore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, span, payload, options @ ..] = args else { return Err(Failure::SYNTAX) };
     let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
@@ -108,7 +108,7 @@ struct RestoreOptions {
     frequency: Option<u8>,
 }
 
-fn options_in(args: Arguments<'_>) -> Result<RestoreOptions> {
+fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
     let mut parsed = RestoreOptions::default();
     let mut options = OptionParser(args);
     while options.has_more() {

@@ -1,7 +1,7 @@
 //! `EXPIRE` and other commands for expiries.
 
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Arguments, Failure, Output, Result, Unit, integer, is, reply};
+use crate::protocol::{Args, Failure, Output, Result, Unit, integer, is, reply};
 use crate::store::{Store, Ttl, real_expiry};
 
 /// Conditions of `EXPIRE`.
@@ -15,7 +15,7 @@ struct Conditions {
 }
 
 impl Conditions {
-    fn parse(options: Arguments<'_>) -> Result<Self> {
+    fn parse(options: Args<'_>) -> Result<Self> {
         let mut conditions = Self::default();
         for option in options {
             let condition = match () {
@@ -51,7 +51,7 @@ impl Conditions {
 /// `EXPIRE` and its relatives. `command` is the name for errors.
 pub(crate) fn expire(
     store: &mut Store,
-    args: Arguments<'_>,
+    args: Args<'_>,
     unit: Unit,
     command: &str,
     out: &mut dyn Output,
@@ -68,13 +68,13 @@ pub(crate) fn expire(
     reply(out, allowed)
 }
 
-pub(crate) fn persist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn persist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.persist(args[0]))
 }
 
 /// Replies with the expiry, -1 if there is none, or -2 if there is no key. A remaining time is rounded to the nearest
 /// unit.
-pub(crate) fn ttl(store: &Store, args: Arguments<'_>, unit: Unit, out: &mut dyn Output) -> Result {
+pub(crate) fn ttl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Output) -> Result {
     let answer: i64 = match store.ttl(args[0]) {
         Ttl::Missing => -2,
         Ttl::Never => -1,

@@ -2,19 +2,19 @@
 
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, REMOVALS};
-use crate::protocol::{Arguments, Failure, OK, Output, Result, is, reply};
+use crate::protocol::{Args, Failure, OK, Output, Result, is, reply};
 use crate::store::Store;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
 
 /// Returns true if this call moves a home with its consent.
-pub(crate) fn moves(_: &Store, _: Database, args: Arguments<'_>) -> bool {
+pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
     args.len() == 2
 }
 
 /// `QUIPU.HOME [prefix site|NONE|REMOVE [FORCE]]`: lists the homes, or moves or removes one. The prefix `*` stands for all keys without another
 /// one.
-pub(crate) fn home(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, site, forced) = match args {
         [] => {
             list(store, out);
@@ -75,7 +75,7 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
 }
 
 /// `QUIPU.FENCE key`: a number that grows with each holder of a lock.
-pub(crate) fn fence(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     match store.fence(key) {
         Some(number) => out.integer(i64::try_from(number).unwrap_or(i64::MAX)),

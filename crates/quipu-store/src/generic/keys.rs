@@ -5,8 +5,8 @@ use crate::collections::block::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Arguments, Failure, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits,
-    integer, is, reply, write_map,
+    Args, Failure, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits, integer, is,
+    reply, write_map,
 };
 use crate::store::{Store, real_expiry};
 use crate::types::hll::commands::add_registers;
@@ -19,7 +19,7 @@ use crate::types::string::writes::write_string;
 use crate::types::zset::writes::write_scores;
 use crate::types::{AnyPart, ENTRY, Kind, Typed};
 
-pub(crate) fn del(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut removed = 0_i64;
     for key in args {
         if store.get(key).is_some() {
@@ -30,20 +30,15 @@ pub(crate) fn del(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
     reply(out, removed)
 }
 
-pub(crate) fn exists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn exists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, args.iter().filter(|key| store.get(key).is_some()).count())
 }
 
-pub(crate) fn type_of(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn type_of(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, Status(store.get(args[0]).and_then(Content::kind).map_or("none", Kind::name)))
 }
 
-pub(crate) fn randomkey(
-    store: &mut Store,
-    database: Database,
-    _: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn randomkey(store: &mut Store, database: Database, _: Args<'_>, out: &mut dyn Output) -> Result {
     let table = store.keys.table();
     let cells = store.keys.cells_at(database.place());
     let shows = |cell: &u32| {
@@ -58,12 +53,7 @@ pub(crate) fn randomkey(
     Ok(())
 }
 
-pub(crate) fn keys(
-    store: &mut Store,
-    database: Database,
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn keys(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, matching_keys(store, database, args[0]))
 }
 
@@ -74,12 +64,7 @@ pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -
     cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect()
 }
 
-pub(crate) fn scan(
-    store: &mut Store,
-    database: Database,
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn scan(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (next, keys) = scan_keys(store, database, args)?;
     reply(out, (next.to_string(), keys))
 }
@@ -106,23 +91,23 @@ pub fn scan_keys<'a>(
 }
 
 /// `OBJECT ENCODING key`.
-pub(crate) fn object_encoding(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn object_encoding(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.get(args[0]).map(|content| content.encoding(&store.incarnations)))
 }
 
-pub(crate) fn object_refcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.get(args[0]).map(|_| 1_i64))
 }
 
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
-pub(crate) fn object_idletime(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let seconds = || i64::try_from(store.keys.idle(args[0]) / 1000).unwrap_or(i64::MAX);
     let value =
         store.get(args[0]).map(|_| (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES));
     reply(out, value.transpose()?)
 }
 
-pub(crate) fn object_freq(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let frequency = || i64::from(store.keys.frequency(args[0]));
     let value =
         store.get(args[0]).map(|_| store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS));
@@ -131,7 +116,7 @@ pub(crate) fn object_freq(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
 
 /// `MEMORY USAGE key [SAMPLES count]`: replies with an estimate in bytes, from the lengths of some names and values. With
 /// `SAMPLES 0`, and in a small key, all of them count.
-pub(crate) fn memory_usage(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, samples) = match args {
         [key] => (key, ENTRIES),
         [key, option, count] if is(option, "samples") => match usize::try_from(integer(count)?) {
@@ -231,7 +216,7 @@ pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bo
     Ok(exists)
 }
 
-pub(crate) fn rename(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
     if args[0] != args[1] {
         rename_key(store, args[0], args[1])?;
@@ -239,7 +224,7 @@ pub(crate) fn rename(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, OK)
 }
 
-pub(crate) fn renamenx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn renamenx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
     let free = store.get(args[1]).is_none();
     if free {
@@ -248,7 +233,7 @@ pub(crate) fn renamenx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     reply(out, free)
 }
 
-pub(crate) fn copy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut replaces = false;
     let mut to = args[1].to_vec();
     let mut options = OptionParser(&args[2..]);
@@ -268,7 +253,7 @@ pub(crate) fn copy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 
 /// `QUIPU.EXPLAIN key`: lists the types of a key and the concurrent values of its string. Readers see the first of
 /// each.
-pub(crate) fn explain(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let (kinds, values) = match content {
         Content::Object(object) => {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::database::{Database, RESERVED};
 use crate::keyspace::Content;
-use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, float, integer, is, reply};
+use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, float, integer, is, reply};
 use crate::store::Store;
 use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
@@ -33,7 +33,7 @@ struct Sort<'a> {
 }
 
 impl<'a> Sort<'a> {
-    fn parse(database: Database, args: Arguments<'a>, can_store: bool) -> Result<Self> {
+    fn parse(database: Database, args: Args<'a>, can_store: bool) -> Result<Self> {
         let mut sort = Self {
             database,
             by: None,
@@ -211,12 +211,7 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
     target
 }
 
-pub(crate) fn sort(
-    store: &mut Store,
-    database: Database,
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn sort(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
     let sort = Sort::parse(database, &args[1..], true)?;
     let Some(target) = sort.target else { return sort.write(store, args[0], out) };
     let elements = sort.run(store, args[0])?;
@@ -235,11 +230,6 @@ pub(crate) fn sort(
     reply(out, values.len())
 }
 
-pub(crate) fn sort_ro(
-    store: &mut Store,
-    database: Database,
-    args: Arguments<'_>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn sort_ro(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
     Sort::parse(database, &args[1..], false)?.write(store, args[0], out)
 }

@@ -6,7 +6,7 @@ use super::failure::{Failure, Result};
 use crate::number::Number;
 
 /// Arguments without the command's name.
-pub(crate) type Arguments<'a> = &'a [&'a [u8]];
+pub(crate) type Args<'a> = &'a [&'a [u8]];
 
 /// Returns true if an argument is this keyword. Case is ignored.
 pub(crate) const fn is(arg: &[u8], keyword: &str) -> bool {
@@ -19,7 +19,7 @@ pub(crate) fn choice<T: Copy>(arg: &[u8], keywords: &[(&str, T)]) -> Option<T> {
 }
 
 /// The options of a command that are not parsed yet. A method that finds its option consumes it.
-pub(crate) struct OptionParser<'a>(pub(crate) Arguments<'a>);
+pub(crate) struct OptionParser<'a>(pub(crate) Args<'a>);
 
 impl<'a> OptionParser<'a> {
     pub(crate) const fn has_more(&self) -> bool {
@@ -37,7 +37,7 @@ impl<'a> OptionParser<'a> {
     }
 
     /// Returns the `count` values of an option, if the option is next and has that many.
-    pub(crate) fn values(&mut self, name: &str, count: usize) -> Option<Arguments<'a>> {
+    pub(crate) fn values(&mut self, name: &str, count: usize) -> Option<Args<'a>> {
         let (_, rest) = self.0.split_first().filter(|(option, _)| is(option, name))?;
         let values;
         (values, self.0) = rest.split_at_checked(count)?;
@@ -138,7 +138,7 @@ impl Unit {
 }
 
 /// Parses `[count]`, the number of elements to take.
-pub(crate) fn optional_count(args: Arguments<'_>) -> Result<Option<usize>> {
+pub(crate) fn optional_count(args: Args<'_>) -> Result<Option<usize>> {
     match args {
         [] => Ok(None),
         [count] => at_least(0, count, "ERR value is out of range, must be positive").map(Some),
@@ -147,13 +147,13 @@ pub(crate) fn optional_count(args: Arguments<'_>) -> Result<Option<usize>> {
 }
 
 /// Parses `key ... timeout`, and returns the keys.
-pub(crate) fn keys_before_timeout(args: Arguments<'_>) -> Result<Arguments<'_>> {
+pub(crate) fn keys_before_timeout(args: Args<'_>) -> Result<Args<'_>> {
     let (timeout, keys) = args.split_last().ok_or(Failure::SYNTAX)?;
     seconds(timeout).map(|_| keys)
 }
 
 /// Parses `numkeys key ... end` of `LMPOP` and `ZMPOP`. Returns the keys, the end, and the options after it.
-pub(crate) fn keys_and_end(args: Arguments<'_>) -> Result<(Arguments<'_>, &[u8], Arguments<'_>)> {
+pub(crate) fn keys_and_end(args: Args<'_>) -> Result<(Args<'_>, &[u8], Args<'_>)> {
     let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let Some((keys, [end, options @ ..])) = args[1..].split_at_checked(count) else {
         return Err(Failure::SYNTAX);
@@ -162,7 +162,7 @@ pub(crate) fn keys_and_end(args: Arguments<'_>) -> Result<(Arguments<'_>, &[u8],
 }
 
 /// Parses `[COUNT count]` of `LMPOP` and `ZMPOP`.
-pub(crate) fn pop_count(options: Arguments<'_>) -> Result<usize> {
+pub(crate) fn pop_count(options: Args<'_>) -> Result<usize> {
     match options {
         [] => Ok(1),
         [option, count] if is(option, "count") => at_least(1, count, "ERR count should be greater than 0"),

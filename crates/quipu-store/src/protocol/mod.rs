@@ -15,9 +15,9 @@ mod reply;
 mod scan;
 
 pub(crate) use args::{
-    Arguments, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float,
-    index_range, integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count,
-    saturating, seconds, unlimited, unsigned,
+    Args, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float, index_range,
+    integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count, saturating,
+    seconds, unlimited, unsigned,
 };
 pub(crate) use failure::{Failure, Result};
 pub use glob::fits;

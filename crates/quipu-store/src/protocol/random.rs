@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::args::{Arguments, integer, is};
+use super::args::{Args, integer, is};
 use super::failure::{Failure, Result};
 use super::output::Output;
 use super::reply::{ToReply, write_entries};
@@ -45,7 +45,7 @@ pub(crate) struct Random {
 
 impl Random {
     /// Parses the options. `keyword` is the one that requests values.
-    pub(crate) fn parse(options: Arguments<'_>, keyword: &str) -> Result<Self> {
+    pub(crate) fn parse(options: Args<'_>, keyword: &str) -> Result<Self> {
         let count = options.first().map(|count| random_count(count)).transpose()?;
         let with_values = match options {
             [] | [_] => false,

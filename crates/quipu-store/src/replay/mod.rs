@@ -41,7 +41,7 @@ const SKEW: u64 = 1000;
 const POSITIONAL: [&str; 9] =
     ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
 
-type Args<'a> = Vec<Cow<'a, [u8]>>;
+type ReplayedArgs<'a> = Vec<Cow<'a, [u8]>>;
 
 /// The arguments around a [list](listed).
 type OtherArgs<'a> = Vec<&'a [u8]>;
@@ -58,7 +58,7 @@ pub struct Translation<'a> {
 /// A command for [`Call::run`].
 #[derive(Debug)]
 pub struct Call<'a> {
-    args: Args<'a>,
+    args: ReplayedArgs<'a>,
     /// True if it repeats the increments of Quipu's clients.
     is_clients: bool,
     /// The ID that a new stream entry has at the source.

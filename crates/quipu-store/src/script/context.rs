@@ -109,7 +109,7 @@ impl<'a> Context<'a> {
                 let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
                 self.execute(&args, call.maker().limit(), &mut reply)?;
             }
-            Err(problem) => reply.error(problem),
+            Err(error) => reply.error(error),
         }
         if self.gauges.is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE) {
             self.is_overdue = true;
@@ -144,8 +144,8 @@ impl<'a> Context<'a> {
             self.execute_other(args, out);
             return Ok(());
         };
-        if let Some(problem) = self.refusal(command, args) {
-            out.error(&problem);
+        if let Some(error) = self.refusal(command, args) {
+            out.error(&error);
         } else if command.writes {
             self.state.has_written = true;
             let before = self.memory();
@@ -166,7 +166,7 @@ impl<'a> Context<'a> {
     }
 
     fn refusal(&self, command: &CommandSpec, args: &[&[u8]]) -> Option<String> {
-        let problem = if command.is_script() {
+        let error = if command.is_script() {
             NO_SCRIPT
         } else if !command.takes(args.len()) {
             WRONG_NUMBER
@@ -182,7 +182,7 @@ impl<'a> Context<'a> {
         } else {
             return None;
         };
-        Some(problem.to_owned())
+        Some(error.to_owned())
     }
 
     fn execute_other(&mut self, args: &[&[u8]], out: &mut dyn Output) {
@@ -193,8 +193,8 @@ impl<'a> Context<'a> {
             }
             return;
         }
-        if let Err(problem) = self.caller.admit(args) {
-            return out.error(&problem);
+        if let Err(error) = self.caller.admit(args) {
+            return out.error(&error);
         }
         match (&*name, args) {
             (b"time", [_]) => {
@@ -239,7 +239,7 @@ impl<'a> Context<'a> {
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        let args = args(call).map_err(|problem| coded_error(call, problem))?;
+        let args = args(call).map_err(|error| coded_error(call, error))?;
         let args: SmallVec<[&[u8]; 8]> = args.iter().map(bytes).collect();
         let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
         let is_allowed = self.caller.allows(&args).ok_or_else(unknown)?;

@@ -4,24 +4,24 @@ pub(crate) mod once;
 pub(crate) mod windows;
 
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
+use crate::protocol::{Args, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::string::Visible;
 use crate::types::{Kind, Target};
 
-pub(crate) fn incr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn incr(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     increment(store, args[0], 1, out)
 }
 
-pub(crate) fn decr(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn decr(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     increment(store, args[0], -1, out)
 }
 
-pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     increment(store, args[0], integer(args[1])?, out)
 }
 
-pub(crate) fn decrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let by = integer(args[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
     increment(store, args[0], by, out)
 }
@@ -50,7 +50,7 @@ pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, failure: Failure
     before.plus(&by.into()).as_integer().ok_or(too_large)
 }
 
-pub(crate) fn incrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     store.of_kind(key, Kind::String)?;
     let by = decimal(args[1], Failure::INFINITE)?;

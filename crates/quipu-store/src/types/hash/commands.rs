@@ -4,25 +4,23 @@ use std::borrow::Cow;
 
 use super::Fields;
 use crate::number::Number;
-use crate::protocol::{
-    Arguments, Failure, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply,
-};
+use crate::protocol::{Args, Failure, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
 use crate::store::Store;
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Visible;
 use crate::types::{Change, Target};
 
-pub(crate) fn hset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, write_all(store, args, "hset")?)
 }
 
-pub(crate) fn hmset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     write_all(store, args, "hmset")?;
     reply(out, OK)
 }
 
 /// Writes pairs of fields and values, and returns how many fields are new.
-fn write_all(store: &mut Store, args: Arguments<'_>, command: &str) -> Result<usize> {
+fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let (key, pairs) = (args[0], &args[1..]);
     let (pairs, []) = pairs.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
     store.part::<Fields>(key)?;
@@ -35,7 +33,7 @@ fn write_all(store: &mut Store, args: Arguments<'_>, command: &str) -> Result<us
     Ok(new)
 }
 
-pub(crate) fn hsetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hsetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let free = store.field(args[0], args[1])?.is_none();
     if free {
         store.refresh(args[0]);
@@ -44,7 +42,7 @@ pub(crate) fn hsetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, free)
 }
 
-pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.part::<Fields>(args[0])?;
     let mut removed = 0_usize;
     for field in &args[1..] {
@@ -57,11 +55,11 @@ pub(crate) fn hdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     reply(out, removed)
 }
 
-pub(crate) fn hget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.field(args[0], args[1])?.and_then(|visible| visible.to_bytes()))
 }
 
-pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hmget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     store.part::<Fields>(args[0])?;
     out.array(args.len() - 1);
     for field in &args[1..] {
@@ -73,16 +71,16 @@ pub(crate) fn hmget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     Ok(())
 }
 
-pub(crate) fn hexists(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hexists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.field(args[0], args[1])?.is_some())
 }
 
-pub(crate) fn hstrlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hstrlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let visible = store.field(args[0], args[1])?;
     reply(out, visible.as_ref().and_then(Visible::to_bytes).map_or(0, |value| value.len()))
 }
 
-pub(crate) fn hlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<Fields>(args[0])?.map_or(0, Fields::len))
 }
 
@@ -94,7 +92,7 @@ pub(crate) fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<impl Iterator<It
     Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)))
 }
 
-pub(crate) fn hgetall(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let pairs: Vec<_> = pairs(store, args[0])?.collect();
     out.map(pairs.len());
     for (field, value) in pairs {
@@ -104,17 +102,17 @@ pub(crate) fn hgetall(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     Ok(())
 }
 
-pub(crate) fn hkeys(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hkeys(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     out.array(store.part::<Fields>(args[0])?.map_or(0, Fields::len));
     pairs(store, args[0])?.for_each(|(field, _)| out.bulk(field));
     Ok(())
 }
 
-pub(crate) fn hvals(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hvals(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, pairs(store, args[0])?.map(|(_, value)| value).collect::<Vec<_>>())
 }
 
-pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
@@ -124,7 +122,7 @@ pub(crate) fn hincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
     reply(out, sum)
 }
 
-pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
     let by = decimal(args[2], Failure::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
@@ -134,7 +132,7 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Arguments<'_>, out: &mut dyn
     reply(out, sum.to_string())
 }
 
-pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
@@ -150,7 +148,7 @@ pub(crate) fn hscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, (next.to_string(), found.step_by(if scan.names_only { 2 } else { 1 }).collect::<Vec<_>>()))
 }
 
-pub(crate) fn hrandfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let random = Random::parse(&args[1..], "withvalues")?;
     let mut rng = store.rng.clone();
     let fields = store.part::<Fields>(args[0])?;

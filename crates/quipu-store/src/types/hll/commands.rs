@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Arguments, Failure, OK, Output, Result, reply};
+use crate::protocol::{Args, Failure, OK, Output, Result, reply};
 use crate::store::Store;
 use crate::types::{Change, Kind};
 
@@ -43,7 +43,7 @@ fn open_hll(store: &mut Store, key: &[u8]) -> Result {
     Ok(())
 }
 
-pub(crate) fn pfadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     open_hll(store, args[0])?;
     let known = store.part::<HllShares>(args[0])?;
     // With the hash of Redis, an HLL can move there and back while elements are added.
@@ -81,11 +81,11 @@ fn union(store: &Store, keys: &[&[u8]]) -> Result<Hll> {
     Ok(union)
 }
 
-pub(crate) fn pfcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn pfcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, usize::try_from(union(store, args)?.value()).unwrap_or(usize::MAX))
 }
 
-pub(crate) fn pfmerge(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let union = union(store, args)?;
     open_hll(store, args[0])?;
     store.refresh(args[0]);

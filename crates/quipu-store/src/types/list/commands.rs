@@ -10,9 +10,8 @@ use crate::database::key_at;
 use crate::format::LISTS;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
-    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
-    unlimited,
+    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice, index_range,
+    integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, unlimited,
 };
 use crate::store::Store;
 use crate::types::{AnyChange, Change};
@@ -67,7 +66,7 @@ fn is_head(arg: &[u8]) -> Result<bool> {
 /// `LPUSH`, `RPUSH` and their relatives that need an existing list.
 pub(crate) fn push(
     store: &mut Store,
-    args: Arguments<'_>,
+    args: Args<'_>,
     is_head: bool,
     only_known: bool,
     out: &mut dyn Output,
@@ -84,7 +83,7 @@ pub(crate) fn push(
 }
 
 /// `LPOP` and `RPOP`.
-pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_head: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
     if args.len() > 2 {
         return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" }));
     }
@@ -98,11 +97,11 @@ pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_head: bool, out: &m
     }
 }
 
-pub(crate) fn llen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<List>(args[0])?.map_or(0, List::len))
 }
 
-pub(crate) fn lrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (first, last) = (integer(args[1])?, integer(args[2])?);
     let list = store.part::<List>(args[0])?;
     let range = list.map_or(0..0, |list| index_range(list.len(), first, last));
@@ -111,13 +110,13 @@ pub(crate) fn lrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     Ok(())
 }
 
-pub(crate) fn lindex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lindex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(list) = store.part::<List>(args[0])? else { return reply(out, Null) };
     let index = index_in(list, integer(args[1])?);
     reply(out, index.and_then(|index| list.range(index..index + 1).next()))
 }
 
-pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (args[0], args[2]);
     let list = store.part::<List>(key)?.ok_or(Failure::NO_SUCH_KEY)?;
     let index = index_in(list, integer(args[1])?);
@@ -128,7 +127,7 @@ pub(crate) fn lset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// `LINSERT key BEFORE|AFTER pivot element`.
-pub(crate) fn linsert(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, side, pivot, value] = *args else { return Err(Failure::SYNTAX) };
     let is_after = choice(side, &[("after", true), ("before", false)]).ok_or(Failure::SYNTAX)?;
     let Some(list) = store.part::<List>(key)? else { return reply(out, 0_i64) };
@@ -145,7 +144,7 @@ pub(crate) fn linsert(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 }
 
 /// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
-pub(crate) fn lrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let count = integer(args[1])?;
     let value = args[2];
@@ -179,7 +178,7 @@ fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)>
     ranges
 }
 
-pub(crate) fn ltrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (first, last) = (integer(args[1])?, integer(args[2])?);
     if let Some(list) = store.part::<List>(args[0])? {
         let kept = index_range(list.len(), first, last);
@@ -191,18 +190,18 @@ pub(crate) fn ltrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 }
 
 /// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
-pub(crate) fn lmove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     shift(store, args, (is_head(args[2])?, is_head(args[3])?), out)
 }
 
-pub(crate) fn rpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn rpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     shift(store, args, (false, true), out)
 }
 
 /// Moves an element from an end of a list to an end of another one.
 fn shift(
     store: &mut Store,
-    args: Arguments<'_>,
+    args: Args<'_>,
     (from_head, to_head): (bool, bool),
     out: &mut dyn Output,
 ) -> Result {
@@ -222,7 +221,7 @@ fn shift(
 }
 
 /// `LMPOP numkeys key ... LEFT|RIGHT [COUNT count]`.
-pub(crate) fn lmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (keys, end, options) = keys_and_end(args)?;
     let is_head = is_head(end)?;
     let count = pop_count(options)?;
@@ -235,7 +234,7 @@ pub(crate) fn lmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 }
 
 /// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`: replies with the indexes of elements with a value.
-pub(crate) fn lpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut rank = 1;
     let mut count = None;
     let mut max = 0;
@@ -262,12 +261,7 @@ pub(crate) fn lpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// `BLPOP key ... timeout` and `BRPOP`.
-pub(crate) fn blocking_pop(
-    store: &mut Store,
-    args: Arguments<'_>,
-    is_head: bool,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<List>(key)?;
         if let Some(value) = take_elements(store, key, is_head, 1).pop() {
@@ -278,20 +272,20 @@ pub(crate) fn blocking_pop(
 }
 
 /// `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
-pub(crate) fn blmove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn blmove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let ends = (is_head(args[2])?, is_head(args[3])?);
     seconds(args[4])?;
     shift(store, args, ends, out)
 }
 
 /// `BRPOPLPUSH source destination timeout`.
-pub(crate) fn brpoplpush(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn brpoplpush(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[2])?;
     shift(store, args, (false, true), out)
 }
 
 /// `BLMPOP timeout numkeys key ... LEFT|RIGHT [COUNT count]`.
-pub(crate) fn blmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[0])?;
     lmpop(store, &args[1..], out)
 }

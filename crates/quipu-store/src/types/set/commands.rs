@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 use super::Members;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Arguments, Failure, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
+    Args, Failure, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
 use crate::store::Store;
@@ -28,7 +28,7 @@ fn names(set: Option<&Members>) -> Vec<&[u8]> {
     set.map_or_else(Vec::new, |set| set.names().collect())
 }
 
-pub(crate) fn sadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, members) = (args[0], &args[1..]);
     let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
@@ -38,7 +38,7 @@ pub(crate) fn sadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     reply(out, new)
 }
 
-pub(crate) fn srem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, members) = (args[0], &args[1..]);
     let set = store.part::<Members>(key)?;
     let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
@@ -49,7 +49,7 @@ pub(crate) fn srem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     reply(out, there.len())
 }
 
-pub(crate) fn smove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [from, to, member] = [args[0], args[1], args[2]];
     let Some(set) = store.part::<Members>(from)? else { return reply(out, 0_i64) };
     let is_there = set.contains(member);
@@ -62,16 +62,16 @@ pub(crate) fn smove(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, is_there)
 }
 
-pub(crate) fn scard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<Members>(args[0])?.map_or(0, Members::len))
 }
 
-pub(crate) fn sismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_there = store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1]));
     reply(out, is_there)
 }
 
-pub(crate) fn smismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
@@ -80,14 +80,14 @@ pub(crate) fn smismember(store: &mut Store, args: Arguments<'_>, out: &mut dyn O
     Ok(())
 }
 
-pub(crate) fn smembers(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.set(set.map_or(0, Members::len));
     set.into_iter().flat_map(Members::names).for_each(|member| out.bulk(member));
     Ok(())
 }
 
-pub(crate) fn sscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<Members>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
@@ -101,7 +101,7 @@ pub(crate) fn sscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, (next.to_string(), found))
 }
 
-pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn srandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let mut rng = store.rng.clone();
     let set = store.part::<Members>(args[0])?;
     if args.len() > 2 {
@@ -113,7 +113,7 @@ pub(crate) fn srandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     Ok(())
 }
 
-pub(crate) fn spop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = optional_count(&args[1..])?;
     let mut rng = store.rng.clone();
     let key = args[0];
@@ -185,7 +185,7 @@ pub(crate) fn reply_with_set(members: &[impl ToReply], out: &mut dyn Output) -> 
 /// Replaces the content of the first key with a combination of the others.
 pub(crate) fn store_result(
     store: &mut Store,
-    args: Arguments<'_>,
+    args: Args<'_>,
     combine: Combine,
     out: &mut dyn Output,
 ) -> Result {
@@ -200,7 +200,7 @@ pub(crate) fn store_result(
     reply(out, members.len())
 }
 
-pub(crate) fn sintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let keys = args.get(1..=count);
     let keys = keys.ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;

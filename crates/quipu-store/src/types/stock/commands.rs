@@ -1,7 +1,7 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::writes::{add_stock, give_stock, linked_directory, stock_at, take_stock};
-use crate::protocol::{Arguments, Failure, Output, Result, ToReply, integer, is, write_fields, write_map};
+use crate::protocol::{Args, Failure, Output, Result, ToReply, integer, is, write_fields, write_map};
 use crate::store::Store;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
@@ -11,7 +11,7 @@ pub(crate) const TIMEOUT: u64 = 10_000;
 
 /// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a null. A host then asks the other
 /// sites.
-pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(key) = args.get(1) else { return Err(Failure::MISUSE) };
     let stock = stock_at(store, key)?;
     match args {
@@ -64,7 +64,7 @@ pub(crate) fn stock(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 }
 
 /// Sells units, unless the id is known. Returns the number of units that were sold now, or `None` if this site has too few.
-fn take(store: &mut Store, key: &[u8], count: i64, options: Arguments<'_>) -> Result<Option<i64>> {
+fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<Option<i64>> {
     let sold = [key, b":sold"].concat();
     let id = match options {
         [] => None,

@@ -10,7 +10,7 @@ use super::id::Id;
 use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{
-    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
+    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
     unsigned,
 };
 use crate::store::Store;
@@ -34,7 +34,7 @@ pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
 }
 
 /// Parses ids, sorts them, and removes duplicates.
-fn distinct_ids(args: Arguments<'_>) -> Result<Vec<Id>> {
+fn distinct_ids(args: Args<'_>) -> Result<Vec<Id>> {
     let mut ids = args.iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>()?;
     ids.sort_unstable();
     ids.dedup();
@@ -75,12 +75,12 @@ struct XaddOptions<'a> {
     trim: Option<Trim>,
     only_known: bool,
     is_late: bool,
-    rest: Arguments<'a>,
+    rest: Args<'a>,
 }
 
 impl<'a> XaddOptions<'a> {
     /// Parses the options of `XADD`, or those of `XTRIM` if `adds` is false.
-    fn parse(args: Arguments<'a>, adds: bool) -> Result<Self> {
+    fn parse(args: Args<'a>, adds: bool) -> Result<Self> {
         let mut limit = None;
         let mut is_about = false;
         let mut max = None;
@@ -158,7 +158,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 ///
 /// With `LATE`, the entry can be older than the last one, and gets the next free id. A site that follows a Redis needs this, because
 /// clients may have added newer entries here.
-pub(crate) fn xadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let XaddOptions { trim, only_known, is_late, rest } = XaddOptions::parse(&args[1..], true)?;
     let (wanted, texts) = rest.split_first().ok_or_else(|| Failure::wrong_number("xadd"))?;
@@ -226,17 +226,17 @@ impl NewId {
 }
 
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
-pub(crate) fn xtrim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xtrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let options = XaddOptions::parse(&args[1..], false)?;
     let removed = options.trim.map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
     reply(out, removed)
 }
 
-pub(crate) fn xlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<Stream>(args[0])?.map_or(0, Stream::len))
 }
 
-pub(crate) fn xdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(stream) = store.part::<Stream>(args[0])? else { return reply(out, 0_i64) };
     let mut ids = distinct_ids(&args[1..])?;
     ids.retain(|id| stream.has_entry(*id));
@@ -247,7 +247,7 @@ pub(crate) fn xdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// `XSETID key last-id [ENTRIESADDED number] [MAXDELETEDID id]`.
-pub(crate) fn xsetid(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let last = id(args[1], 0)?;
     let mut added = None;
     let mut removed = None;
@@ -280,7 +280,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 }
 
 /// `XRANGE key start end [COUNT count]`, and `XREVRANGE` with the ends in the other order.
-pub(crate) fn xrange(store: &mut Store, args: Arguments<'_>, is_back: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn xrange(store: &mut Store, args: Args<'_>, is_back: bool, out: &mut dyn Output) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
     let (first, last) = (end(args[first], false)?, end(args[last], true)?);
     let mut max = usize::MAX;

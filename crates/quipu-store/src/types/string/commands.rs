@@ -12,7 +12,7 @@ use super::writes::{claim, set_string, string_text, write_part, write_string};
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Arguments, Failure, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
+    Args, Failure, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
     index_range, integer, is, reply, unsigned,
 };
 use crate::store::Store;
@@ -49,11 +49,11 @@ fn reply_with_string(store: &Store, key: &[u8], out: &mut dyn Output) -> Result 
     Ok(())
 }
 
-pub(crate) fn get(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn get(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply_with_string(store, args[0], out)
 }
 
-pub(crate) fn mget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn mget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     out.array(args.len());
     for key in args {
         if out.is_full() {
@@ -66,7 +66,7 @@ pub(crate) fn mget(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     Ok(())
 }
 
-pub(crate) fn strlen(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn strlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, text_or_hll(store, args[0])?.len())
 }
 
@@ -85,7 +85,7 @@ struct SetOptions<'a> {
 
 impl<'a> SetOptions<'a> {
     /// Parses the options of `SET`, or those of `GETEX` if `is_set` is false.
-    fn parse(options: Arguments<'a>, is_set: bool) -> Result<Self> {
+    fn parse(options: Args<'a>, is_set: bool) -> Result<Self> {
         let mut parsed = Self::default();
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
@@ -114,7 +114,7 @@ impl<'a> SetOptions<'a> {
 }
 
 /// Returns true for `SET NX`, and for `SET XX` of a string that a home has decided.
-pub(crate) fn is_claim(store: &Store, database: Database, args: Arguments<'_>) -> bool {
+pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
     args.len() > 2 && (has("nx") || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
@@ -127,7 +127,7 @@ fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     }
 }
 
-pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (args[0], args[1]);
     if let [_, _] = args {
         set_string(store, key, value);
@@ -157,7 +157,7 @@ pub(crate) fn set(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) 
     Ok(())
 }
 
-pub(crate) fn setnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn setnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_there = store.get(args[0]).is_some();
     if !is_there {
         store.refresh(args[0]);
@@ -169,7 +169,7 @@ pub(crate) fn setnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 /// `SETEX` and `PSETEX`. `command` is the name for errors.
 pub(crate) fn setex(
     store: &mut Store,
-    args: Arguments<'_>,
+    args: Args<'_>,
     unit: Unit,
     command: &str,
     out: &mut dyn Output,
@@ -180,13 +180,13 @@ pub(crate) fn setex(
     reply(out, OK)
 }
 
-pub(crate) fn getset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn getset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     set_string(store, args[0], args[1]);
     reply(out, old)
 }
 
-pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let old = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if old.is_some() {
         store.clear(args[0]);
@@ -194,7 +194,7 @@ pub(crate) fn getdel(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, old)
 }
 
-pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let options = SetOptions::parse(&args[1..], false)?;
     let value = string_or_hll(store, args[0])?.map(Cow::into_owned);
     if value.is_some() {
@@ -207,7 +207,7 @@ pub(crate) fn getex(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
     reply(out, value)
 }
 
-pub(crate) fn mset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("mset")) };
     for [key, value] in pairs {
         set_string(store, key, value);
@@ -215,7 +215,7 @@ pub(crate) fn mset(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     reply(out, OK)
 }
 
-pub(crate) fn msetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("msetnx")) };
     let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
     if free {
@@ -227,7 +227,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, free)
 }
 
-pub(crate) fn append(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if length + args[1].len() > LONGEST {
         return Err(Failure::TOO_LONG);
@@ -235,7 +235,7 @@ pub(crate) fn append(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, write_part(store, args[0], length, args[1]))
 }
 
-pub(crate) fn setrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let offset: usize = unsigned(args[1], "ERR offset is out of range")?;
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if args[2].is_empty() {
@@ -245,7 +245,7 @@ pub(crate) fn setrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     reply(out, write_part(store, args[0], offset, args[2]))
 }
 
-pub(crate) fn getrange(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (start, end) = (integer(args[1])?, integer(args[2])?);
     let text = text_or_hll(store, args[0])?;
     reply(

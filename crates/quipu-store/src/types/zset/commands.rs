@@ -16,7 +16,7 @@ use crate::database::key_at;
 use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
-    Arguments, Failure, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
+    Args, Failure, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
     keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
 use crate::store::Store;
@@ -111,7 +111,7 @@ impl ZaddOptions {
     }
 }
 
-pub(crate) fn zadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (options, count) = ZaddOptions::parse(&args[1..]);
     let (pairs, rest) = args[1 + count..].as_chunks::<2>();
     if pairs.is_empty() || !rest.is_empty() {
@@ -159,7 +159,7 @@ fn add(
     Ok((added, changed))
 }
 
-pub(crate) fn zincrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let by = float(args[1]).ok_or(Failure::NOT_FLOAT)?;
     let options = ZaddOptions { increments: true, ..ZaddOptions::default() };
     increment(store, args[0], (args[2], by), &options, out)
@@ -187,7 +187,7 @@ fn increment(
     reply(out, store.part::<SortedSet>(key)?.and_then(|set| set.score(member)).unwrap_or(new))
 }
 
-pub(crate) fn zrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     let mut there = args[1..].to_vec();
     there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
@@ -197,33 +197,33 @@ pub(crate) fn zrem(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
     reply(out, there.len())
 }
 
-pub(crate) fn zcard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zcard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len))
 }
 
-pub(crate) fn zscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.score(args[1])))
 }
 
-pub(crate) fn zmscore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zmscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     args[1..].iter().for_each(|member| set.and_then(|set| set.score(member)).write_to(out));
     Ok(())
 }
 
-pub(crate) fn zrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1])))
 }
 
-pub(crate) fn zrevrank(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zrevrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     reply(
         out,
         store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1]).map(|rank| set.len() - 1 - rank)),
     )
 }
 
-pub(crate) fn zrandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zrandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let random = Random::parse(&args[1..], "withscores")?;
     let mut rng = store.rng.clone();
     let set = store.part::<SortedSet>(args[0])?;
@@ -233,7 +233,7 @@ pub(crate) fn zrandmember(store: &mut Store, args: Arguments<'_>, out: &mut dyn 
     Ok(())
 }
 
-pub(crate) fn zscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let scan = Scan::of_parts(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<SortedSet>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
@@ -255,7 +255,7 @@ pub(crate) fn zscan(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 }
 
 /// `ZPOPMIN` and `ZPOPMAX`.
-pub(crate) fn pop(store: &mut Store, args: Arguments<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_last: bool, out: &mut dyn Output) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
     let taken = take(store, args[0], count.unwrap_or(1), is_last);
@@ -289,7 +289,7 @@ fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
-pub(crate) fn zmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (keys, end, options) = keys_and_end(args)?;
     let count = pop_count(options)?;
     let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(Failure::SYNTAX)?;
@@ -302,12 +302,7 @@ pub(crate) fn zmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output
 }
 
 /// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
-pub(crate) fn blocking_pop(
-    store: &mut Store,
-    args: Arguments<'_>,
-    is_last: bool,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_last: bool, out: &mut dyn Output) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
         if let Some((member, score)) = take(store, key, 1, is_last).pop() {
@@ -318,7 +313,7 @@ pub(crate) fn blocking_pop(
 }
 
 /// `BZMPOP timeout numkeys key ... MIN|MAX [COUNT count]`.
-pub(crate) fn bzmpop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bzmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     seconds(args[0])?;
     zmpop(store, &args[1..], out)
 }

@@ -10,14 +10,14 @@ use super::{total_after, whole_sum};
 use crate::format::IDS;
 use crate::keyspace::Object;
 use crate::number::parse_integer;
-use crate::protocol::{Arguments, Failure, Null, OK, Output, Result, integer, is, reply};
+use crate::protocol::{Args, Failure, Null, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::string::writes::claim;
 use crate::types::{AnyChange, Change, Kind, Target};
 
 /// `QUIPU.INCRBY key n ID id`: adds to a counter, unless the id is known.
-pub(crate) fn incrby(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let by = integer(args[1])?;
     if !is(args[2], "id") {
@@ -72,7 +72,7 @@ type SourcePosition = (u64, u64);
 
 /// `QUIPU.FROM source [position [AFTER previous]]`: notes that the events up to a position are counted. Replies with null if they
 /// are already, or if others than the `previous` ones were counted before. Without a position, replies with the last one.
-pub(crate) fn from(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let known = store.string(args[0])?.map(std::borrow::Cow::into_owned);
     let last = known.as_deref().map_or(Ok((0, 0)), parse_position)?;
     let (position, previous) = match args[1..] {

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Arguments, Failure, Output, Result, integer, is, reply};
+use crate::protocol::{Args, Failure, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::hash::commands::{increment_field, pairs};
 
@@ -79,7 +79,7 @@ fn millis(time: i64, now: u64) -> Result<u64> {
 }
 
 /// `QUIPU.WINDOW`: adds to a window, or counts what is in it.
-pub(crate) fn window(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn window(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     match args {
         [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
         [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
@@ -88,7 +88,7 @@ pub(crate) fn window(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 }
 
 /// `QUIPU.WINDOW ADD key n [AT ms] [LAST seconds]`: adds to a window, and replies with its sum.
-fn add(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let by = integer(args[1])?;
     let now = store.now();
@@ -128,7 +128,7 @@ fn begin_bucket(store: &mut Store, key: &[u8], window: &Window, begin: u64, opti
 }
 
 /// `QUIPU.WINDOW COUNT key [LAST seconds]`: the sum of the buckets that began within this time.
-fn count(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+fn count(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let window = Window::read(store, args[0])?;
     let now = store.now();
     let options = WindowOptions::parse(&args[1..], now, &window)?;

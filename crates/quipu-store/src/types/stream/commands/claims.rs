@@ -4,7 +4,7 @@ use serde_bytes::Bytes;
 
 use super::groups::{find_group, progress_with};
 use super::{end, id};
-use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, integer, saturating};
+use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, integer, saturating};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{GroupChange, Progress};
@@ -39,14 +39,7 @@ impl Claimed {
     }
 
     /// Makes the changes. `args` begins with the key, the group and the consumer.
-    fn apply(
-        self,
-        store: &mut Store,
-        args: Arguments<'_>,
-        birth: u64,
-        time: u64,
-        progress: Option<Progress>,
-    ) {
+    fn apply(self, store: &mut Store, args: Args<'_>, birth: u64, time: u64, progress: Option<Progress>) {
         if !self.removed.is_empty() {
             change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(self.removed));
         }
@@ -75,7 +68,7 @@ struct XclaimOptions {
 }
 
 impl XclaimOptions {
-    fn parse(args: Arguments<'_>, now: i64) -> Result<Self> {
+    fn parse(args: Args<'_>, now: i64) -> Result<Self> {
         let number = |text, option: &str| {
             integer(text).map_err(|_| format!("ERR Invalid {option} option argument for XCLAIM"))
         };
@@ -101,7 +94,7 @@ impl XclaimOptions {
 }
 
 /// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
-pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, name, _, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
     let idle = least_idle(idle, "XCLAIM")?;
@@ -133,7 +126,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 }
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
-pub(crate) fn xautoclaim(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, name, _, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
     let idle = least_idle(idle, "XAUTOCLAIM")?;
     let first = end(first, false)?;

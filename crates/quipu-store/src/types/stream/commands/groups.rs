@@ -11,8 +11,8 @@ use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
 use crate::format::STREAMS;
 use crate::protocol::{
-    Arguments, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply,
-    saturating, unlimited,
+    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply, saturating,
+    unlimited,
 };
 use crate::store::Store;
 use crate::types::stream::Stream;
@@ -68,7 +68,7 @@ pub(crate) fn text(name: &[u8]) -> String {
 }
 
 /// `XGROUP DESTROY key group`.
-pub(crate) fn destroy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn destroy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
     let is_there = stream.group(args[1]).is_some();
     if is_there {
@@ -78,7 +78,7 @@ pub(crate) fn destroy(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outp
 }
 
 /// `XGROUP CREATECONSUMER key group consumer`.
-pub(crate) fn create_consumer(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn create_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let group = existing(store, args)?;
     let is_new = !group.has_consumer(args[2]);
     if is_new {
@@ -90,7 +90,7 @@ pub(crate) fn create_consumer(store: &mut Store, args: Arguments<'_>, out: &mut 
 }
 
 /// `XGROUP DELCONSUMER key group consumer`.
-pub(crate) fn delete_consumer(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let group = existing(store, args)?;
     let pending = group.pending.count_of(args[2]);
     if group.has_consumer(args[2]) {
@@ -100,7 +100,7 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Arguments<'_>, out: &mut 
 }
 
 /// Returns the group that a subcommand needs.
-fn existing<'a>(store: &'a Store, args: Arguments<'_>) -> Result<&'a Group> {
+fn existing<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
     stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))
 }
@@ -110,7 +110,7 @@ pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> Failure {
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
-fn options(args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
+fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u64>)> {
     let mut makes_stream = false;
     let mut read = None;
     let mut options = OptionParser(args);
@@ -129,7 +129,7 @@ fn options(args: Arguments<'_>, name: &[u8], creates: bool) -> Result<(bool, Opt
 }
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
-pub(crate) fn create(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, name) = (args[0], args[1]);
     let (makes_stream, read) = options(&args[3..], b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
@@ -150,7 +150,7 @@ pub(crate) fn create(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
 }
 
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
-pub(crate) fn set_place(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn set_place(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (_, read) = options(&args[3..], b"SETID", false)?;
     let group = existing(store, args)?;
     let birth = group.birth;
@@ -206,7 +206,7 @@ enum ReadKind {
 }
 
 /// `XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xreadgroup(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = Reading::parse(args, true)?;
     let (name, consumer) = reading.group.unwrap_or_default();
     let max = unlimited(reading.count);
@@ -286,7 +286,7 @@ fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
 }
 
 /// `XACK key group id [id ...]`.
-pub(crate) fn xack(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xack(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let group = store.part::<Stream>(args[0])?.and_then(|stream| stream.group(args[1]));
     let Some(group) = group else { return reply(out, 0_i64) };
     let mut ids = distinct_ids(&args[2..])?;
@@ -299,7 +299,7 @@ pub(crate) fn xack(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output)
 }
 
 /// `XPENDING key group [[IDLE time] start end count [consumer]]`.
-pub(crate) fn xpending(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, name) = (args[0], args[1]);
     let mut options = OptionParser(&args[2..]);
     if !options.has_more() {

@@ -2,7 +2,7 @@
 
 use super::groups::no_such_group;
 use crate::protocol::{
-    Arguments, Failure, Output, Result, ToReply, integer, is, unlimited, write_fields, write_map,
+    Args, Failure, Output, Result, ToReply, integer, is, unlimited, write_fields, write_map,
 };
 use crate::store::Store;
 use crate::types::stream::groups::Group;
@@ -10,7 +10,7 @@ use crate::types::stream::id::Id;
 use crate::types::stream::{STREAM_NODE, Stream};
 
 /// `XINFO STREAM key [FULL [COUNT count]]`.
-pub(crate) fn xinfo_stream(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     match args[1..] {
         [] => describe(stream, out),
@@ -23,7 +23,7 @@ pub(crate) fn xinfo_stream(store: &mut Store, args: Arguments<'_>, out: &mut dyn
     Ok(())
 }
 
-pub(crate) fn xinfo_groups(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     out.array(stream.count_groups());
     for group in stream.groups() {
@@ -35,7 +35,7 @@ pub(crate) fn xinfo_groups(store: &mut Store, args: Arguments<'_>, out: &mut dyn
     Ok(())
 }
 
-pub(crate) fn xinfo_consumers(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
     let group = stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))?;
     out.array(group.consumers().len());

@@ -3,7 +3,7 @@
 use super::{INVALID_ID, id};
 use crate::database::key_at;
 use crate::protocol::{
-    Arguments, Failure, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
+    Args, Failure, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
     unlimited,
 };
 use crate::store::Store;
@@ -30,12 +30,12 @@ pub(crate) struct Reading<'a> {
     /// The time for which the command waits, if it does.
     pub(crate) block: Option<&'a [u8]>,
     pub(crate) acknowledges: bool,
-    pub(crate) keys: Arguments<'a>,
-    pub(crate) ids: Arguments<'a>,
+    pub(crate) keys: Args<'a>,
+    pub(crate) ids: Args<'a>,
 }
 
 impl<'a> Reading<'a> {
-    pub(crate) fn parse(args: Arguments<'a>, of_group: bool) -> Result<Self> {
+    pub(crate) fn parse(args: Args<'a>, of_group: bool) -> Result<Self> {
         let needs_group = |option| if of_group { Ok(()) } else { Err(only_for_groups(option)) };
         let mut reading = Self::default();
         let mut options = OptionParser(args);
@@ -96,7 +96,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
 }
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
-pub(crate) fn xread(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = Reading::parse(args, false)?;
     let has_waited = args.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
     let max = if has_waited && reading.count == 0 { MAX_ENTRIES } else { unlimited(reading.count) };

@@ -6,7 +6,7 @@ use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::ordered;
-use crate::protocol::{Arguments, Failure, Output, Result, choice, integer, is, reply};
+use crate::protocol::{Args, Failure, Output, Result, choice, integer, is, reply};
 use crate::store::Store;
 use crate::types::Kind;
 use crate::types::string::bits::has;
@@ -36,7 +36,7 @@ fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
     Ok((has(&string, at), string.len()))
 }
 
-pub(crate) fn setbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let at = position(args[1])?;
     let is_one = match integer(args[2]) {
         Ok(0) => false,
@@ -49,7 +49,7 @@ pub(crate) fn setbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     reply(out, old)
 }
 
-pub(crate) fn getbit(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let at = position(args[1])?;
     reply(out, bit_of(store, args[0], at)?.0)
 }
@@ -66,7 +66,7 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<
     Ok(units.start * width..units.end * width)
 }
 
-pub(crate) fn bitcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(string) = string_text(store, args[0])? else { return reply(out, 0_i64) };
     let bits = match &args[1..] {
         [] => 0..8 * string.len(),
@@ -89,7 +89,7 @@ pub(crate) fn bitcount(store: &mut Store, args: Arguments<'_>, out: &mut dyn Out
     reply(out, all - u64::from(before + after))
 }
 
-pub(crate) fn bitpos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_one = match integer(args[1])? {
         0 => false,
         1 => true,
@@ -136,7 +136,7 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     None
 }
 
-pub(crate) fn bitop(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [operation, target, keys @ ..] = args else { return Err(Failure::SYNTAX) };
     let result = joined(store, operation, keys)?;
     if !result.is_empty() {
@@ -286,7 +286,7 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
     Ok(fields)
 }
 
-pub(crate) fn bitfield(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = fields(&args[1..])?;
     string_text(store, args[0])?;
     let mut replies = vec![None; fields.len()];
@@ -332,7 +332,7 @@ fn run_fields(
     Ok(())
 }
 
-pub(crate) fn bitfield_ro(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     if fields(&args[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
         return Err(Failure::new("ERR BITFIELD_RO only supports the GET subcommand"));
     }

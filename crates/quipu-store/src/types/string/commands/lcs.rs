@@ -1,6 +1,6 @@
 //! `LCS`: the longest text whose bytes are in two strings, in the same order.
 
-use crate::protocol::{Arguments, Failure, OptionParser, Output, Result, ToReply, saturating, write_fields};
+use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, saturating, write_fields};
 use crate::store::Store;
 use crate::types::string::value::LONGEST;
 
@@ -11,7 +11,7 @@ struct Common {
     matches: Vec<([usize; 2], usize)>,
 }
 
-pub(crate) fn lcs(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let string = |key| {
         let string = store.string(key);
         string.map_err(|_| Failure::new("ERR The specified keys must contain string values"))

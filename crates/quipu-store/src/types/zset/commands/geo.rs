@@ -3,7 +3,7 @@
 mod area;
 
 use super::{keep_scores, zadd};
-use crate::protocol::{Arguments, Failure, Output, Result, ToReply, choice, float, is, saturating};
+use crate::protocol::{Args, Failure, Output, Result, ToReply, choice, float, is, saturating};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
 use area::{Point, Shape};
@@ -28,7 +28,7 @@ fn write_point(Point(parts): Point, out: &mut dyn Output) {
     }
 }
 
-pub(crate) fn geoadd(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn geoadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_option = |arg: &&&[u8]| ["nx", "xx", "ch"].iter().any(|option| is(arg, option));
     let options = args[1..].iter().take_while(is_option).count();
     let (options, places) = args.split_at(1 + options);
@@ -50,7 +50,7 @@ fn point_of(set: Option<&SortedSet>, member: &[u8]) -> Option<Point> {
     set?.score(member).map(Point::of_score)
 }
 
-pub(crate) fn geopos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn geopos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
@@ -62,7 +62,7 @@ pub(crate) fn geopos(store: &mut Store, args: Arguments<'_>, out: &mut dyn Outpu
     Ok(())
 }
 
-pub(crate) fn geohash(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
@@ -84,7 +84,7 @@ fn write_distance(distance: f64, out: &mut dyn Output) {
     out.bulk(format!("{}.{:04}", parts / 10_000, parts % 10_000).as_bytes());
 }
 
-pub(crate) fn geodist(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn geodist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let unit = match &args[3..] {
         [] => 1.0,
         [arg] => unit(arg)?,
@@ -326,7 +326,7 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
 }
 
 /// Replies with the members in an area, or stores them.
-pub(crate) fn search(store: &mut Store, args: Arguments<'_>, form: Form, out: &mut dyn Output) -> Result {
+pub(crate) fn search(store: &mut Store, args: Args<'_>, form: Form, out: &mut dyn Output) -> Result {
     let search = Search::parse(store, form, true, args)?;
     let Some(target) = search.target else {
         search.write(out);
@@ -340,7 +340,7 @@ pub(crate) fn search(store: &mut Store, args: Arguments<'_>, form: Form, out: &m
 }
 
 /// Replies with the members in an area.
-pub(crate) fn search_only(store: &Store, args: Arguments<'_>, form: Form, out: &mut dyn Output) -> Result {
+pub(crate) fn search_only(store: &Store, args: Args<'_>, form: Form, out: &mut dyn Output) -> Result {
     Search::parse(store, form, false, args)?.write(out);
     Ok(())
 }

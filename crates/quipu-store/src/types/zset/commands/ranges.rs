@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{keep_scores, owned, remove};
 use crate::protocol::{
-    Arguments, Failure, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
+    Args, Failure, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
 };
 use crate::store::Store;
 use crate::types::zset::SortedSet;
@@ -109,7 +109,7 @@ struct Query<'a> {
 
 impl<'a> Query<'a> {
     /// Parses the ends and the options. `form` is what the name of the command says: the order, and whether it is reversed.
-    fn parse(args: Arguments<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
+    fn parse(args: Args<'a>, form: Option<(By, bool)>, is_stored: bool) -> Result<Self> {
         let (mut by, mut is_reversed) = form.unwrap_or((By::Rank, false));
         let mut limit = (0, -1);
         let mut with_scores = false;
@@ -159,32 +159,27 @@ fn count(number: i64) -> usize {
 }
 
 /// Replies with a range. `form` is the order that the name of the command says.
-pub(crate) fn range(
-    store: &Store,
-    args: Arguments<'_>,
-    form: Option<(By, bool)>,
-    out: &mut dyn Output,
-) -> Result {
+pub(crate) fn range(store: &Store, args: Args<'_>, form: Option<(By, bool)>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&args[1..], form, false)?;
     let members = store.part::<SortedSet>(args[0])?.map_or_else(Vec::new, |set| query.members(set));
     write_entries(members.len(), members, query.with_scores, out);
     Ok(())
 }
 
-pub(crate) fn zrangestore(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let query = Query::parse(&args[2..], None, true)?;
     let members = store.part::<SortedSet>(args[1])?.map_or_else(Vec::new, |set| query.members(set));
     keep_scores(store, args[0], &owned(members), out)
 }
 
 /// Replies with the number of members in a range.
-pub(crate) fn count_range(store: &Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
+pub(crate) fn count_range(store: &Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     reply(out, store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()))
 }
 
 /// Removes the members in a range.
-pub(crate) fn remove_range(store: &mut Store, args: Arguments<'_>, by: By, out: &mut dyn Output) -> Result {
+pub(crate) fn remove_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     let set = store.part::<SortedSet>(args[0])?;
     let members = owned(set.into_iter().flat_map(|set| set.range(ends.ranks(set, false))));

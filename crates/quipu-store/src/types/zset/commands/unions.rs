@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{keep_scores, owned};
 use crate::ordered;
 use crate::protocol::{
-    Arguments, Failure, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
+    Args, Failure, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
     write_entries,
 };
 use crate::store::Store;
@@ -84,7 +84,7 @@ enum Purpose {
 
 impl UnionOptions {
     /// Parses the arguments after `keys` keys.
-    fn parse(args: Arguments<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
+    fn parse(args: Args<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
         let mut parsed = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
         let has_scores = operation != Operation::Difference && purpose != Purpose::Count;
         let mut options = OptionParser(args);
@@ -189,7 +189,7 @@ fn combine<'a>(
 pub(crate) fn answer(
     store: &Store,
     command: &str,
-    args: Arguments<'_>,
+    args: Args<'_>,
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
@@ -201,7 +201,7 @@ pub(crate) fn answer(
 pub(crate) fn keep(
     store: &mut Store,
     command: &str,
-    args: Arguments<'_>,
+    args: Args<'_>,
     operation: Operation,
     out: &mut dyn Output,
 ) -> Result {
@@ -209,7 +209,7 @@ pub(crate) fn keep(
     keep_scores(store, args[0], &owned(members), out)
 }
 
-pub(crate) fn zintercard(store: &mut Store, args: Arguments<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn zintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (members, _) = combine(store, "zintercard", args, Operation::Intersection, Purpose::Count)?;
     reply(out, members.len())
 }
