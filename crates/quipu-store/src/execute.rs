@@ -4,7 +4,7 @@
 
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::protocol::{Failure, Output};
+use crate::protocol::{ErrorReply, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;
 
@@ -14,7 +14,7 @@ use crate::store::Store;
 pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut dyn Output) {
     let Some((name, args)) = call.split_first() else { return };
     match CommandSpec::find(call) {
-        None => out.error(&Failure::unknown_command(name, args).to_string()),
+        None => out.error(&ErrorReply::unknown_command(name, args).to_string()),
         Some(command) => run(store, database, command, args, out),
     }
 }

@@ -5,7 +5,7 @@ use super::key_spec::KeyRange;
 use super::spec::CommandSpec;
 use crate::database::Database;
 use crate::keyspace::Keyspace;
-use crate::protocol::{Args, Failure, Output, Result};
+use crate::protocol::{Args, ErrorReply, Output, Result};
 use crate::store::Store;
 
 /// The implementation of a command. The arguments begin after the name of the command or subcommand, and keys have their stored names.
@@ -36,8 +36,8 @@ impl CommandSpec {
             }
             self.call_with_names(store, database, &args, out)
         };
-        if let Err(failure) = result {
-            self.write_failure(&failure, args, out);
+        if let Err(error) = result {
+            self.write_error(&error, args, out);
         }
     }
 
@@ -66,7 +66,7 @@ impl CommandSpec {
         let result = match self.handler() {
             Handler::OnKeys(handle) => handle(store, rest, out),
             Handler::InDatabase(handle) => handle(store, database, rest, out),
-            Handler::Nothing => Err(Failure::MISUSE),
+            Handler::Nothing => Err(ErrorReply::MISUSE),
         };
         if store.keys.notes_uses()
             && !self.has(flag::NO_TOUCH)

@@ -11,7 +11,7 @@ use super::category::{self, Categories};
 use super::flag::{self, Flags};
 use super::key_spec::{self, Access, KeyRange, KeySearch, KeySpec};
 use crate::database::RESERVED;
-use crate::protocol::{Args, Failure, Output, is};
+use crate::protocol::{Args, ErrorReply, Output, is};
 use crate::store::Store;
 
 /// A command of the store or of the server. `COMMAND`, ACLs, routing, keyspace events and the manual's list are derived from it.
@@ -345,10 +345,10 @@ impl CommandSpec {
     #[cold]
     pub fn misuse(&self, args: &[&[u8]]) -> String {
         if let Some(name) = args.first().filter(|_| self.has(flag::CONTAINER)) {
-            return Failure::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string();
+            return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string();
         }
         if self.group != CommandGroup::QUIPU || self.usage.is_empty() {
-            return Failure::wrong_number(self.name).to_string();
+            return ErrorReply::wrong_number(self.name).to_string();
         }
         let forms = match self.usage.rsplit_once(" | ") {
             Some((others, last)) => format!("{} or {last}", others.replace(" | ", ", ")),
@@ -359,11 +359,11 @@ impl CommandSpec {
 
     /// Writes the reply to a call whose handler has failed. A command with several forms lists them for `HELP`.
     #[cold]
-    pub(crate) fn write_failure(&self, failure: &Failure, args: &[&[u8]], out: &mut dyn Output) {
+    pub(crate) fn write_error(&self, error: &ErrorReply, args: &[&[u8]], out: &mut dyn Output) {
         match (self.name.split_once('|'), args) {
-            _ if *failure != Failure::MISUSE => out.error(&failure.to_string()),
+            _ if *error != ErrorReply::MISUSE => out.error(&error.to_string()),
             (Some((container, _)), [name, ..]) => {
-                out.error(&Failure::wrong_subcommand(&container.to_ascii_uppercase(), name).to_string());
+                out.error(&ErrorReply::wrong_subcommand(&container.to_ascii_uppercase(), name).to_string());
             }
             (_, [only]) if is(only, "help") && self.usage.contains(" | ") => {
                 self.write_forms(self.usage.split(" | "), out);

@@ -18,7 +18,7 @@ use super::spec::Blocking::{ConsumerGroup, List, SortedSet, Stock, Stream};
 use super::spec::Routing::{All, ByCursor, CountKeys, ListKeys, Random};
 use super::spec::{CommandGroup as Group, CommandSpec as Spec};
 use crate::generic::{databases, dump, expiry, homes, keys, sort};
-use crate::protocol::{Failure, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT};
+use crate::protocol::{ErrorReply, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT};
 use crate::store::scripts::ScriptSource::{Function, Hash, Text};
 use crate::types::counter::commands as counter;
 use crate::types::counter::commands::{once, windows};
@@ -64,7 +64,7 @@ impl Spec {
 }
 
 fn help(container: &str, out: &mut dyn Output) -> Result {
-    write_help(Spec::find(&[container]).ok_or(Failure::MISUSE)?, COMMANDS.iter(), out);
+    write_help(Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?, COMMANDS.iter(), out);
     Ok(())
 }
 

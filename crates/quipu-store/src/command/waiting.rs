@@ -54,7 +54,7 @@ impl CommandSpec {
             None if self.has(flag::MOVABLE_KEYS) => seconds(args.first().copied().unwrap_or_default()),
             None => seconds(args.last().copied().unwrap_or_default()),
         };
-        time.map_err(|failure| failure.to_string())
+        time.map_err(|error| error.to_string())
     }
 
     /// Returns the number of units that a call takes from a stock, if it takes some.

@@ -3,11 +3,11 @@
 use super::keys::rename_key;
 use crate::database::{DATABASES, Database, RESERVED, key_at};
 use crate::keyspace::{NEVER, Object};
-use crate::protocol::{Args, Failure, OK, Output, Result, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
 
-const OUT_OF_RANGE: Failure = Failure::new("ERR DB index is out of range");
-pub(crate) const SAME: Failure = Failure::new("ERR source and destination objects are the same");
+const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range");
+pub(crate) const SAME: ErrorReply = ErrorReply::new("ERR source and destination objects are the same");
 
 /// Parses the number of a database.
 pub(crate) fn database_number(text: &[u8]) -> Result<usize> {
@@ -16,7 +16,7 @@ pub(crate) fn database_number(text: &[u8]) -> Result<usize> {
 
 /// Returns the stored name that the key with another stored name has in the database with a number.
 pub(super) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
-    let database = store.database(database_number(number)?).map_err(Failure::new)?;
+    let database = store.database(database_number(number)?).map_err(ErrorReply::new)?;
     Ok(database.name_of(key_at(name)).into_owned())
 }
 
@@ -54,7 +54,7 @@ fn check_mode(mode: Args<'_>) -> Result {
     match mode {
         [] => Ok(()),
         [mode] if is(mode, "async") || is(mode, "sync") => Ok(()),
-        _ => Err(Failure::SYNTAX),
+        _ => Err(ErrorReply::SYNTAX),
     }
 }
 
@@ -88,11 +88,11 @@ pub(crate) fn move_key(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 /// `SWAPDB one other`.
 pub(crate) fn swapdb(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let invalid =
-        |text| move |failure: Failure| if failure == OUT_OF_RANGE { failure } else { Failure::new(text) };
+        |text| move |error: ErrorReply| if error == OUT_OF_RANGE { error } else { ErrorReply::new(text) };
     let one = database_number(args[0]).map_err(invalid("ERR invalid first DB index"))?;
     let other = database_number(args[1]).map_err(invalid("ERR invalid second DB index"))?;
     if one != other {
-        store.swap(one, other).map_err(Failure::new)?;
+        store.swap(one, other).map_err(ErrorReply::new)?;
     }
     reply(out, OK)
 }

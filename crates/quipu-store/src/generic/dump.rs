@@ -6,7 +6,7 @@ use quipu_rdb::{Value, open_dump, read_hll, seal_dump};
 
 use crate::format::{LISTS, SCORES, STREAMS};
 use crate::keyspace::put_content;
-use crate::protocol::{Args, Failure, Null, OK, OptionParser, Output, Result, reply, unsigned};
+use crate::protocol::{Args, ErrorReply, Null, OK, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 use crate::types::hll::commands::add_registers;
 use crate::types::hll::hll_of;
@@ -19,9 +19,9 @@ use crate::types::string::Rule;
 use crate::types::string::writes::write_string;
 use crate::types::zset::writes::write_scores;
 
-const BUSY: Failure = Failure::new("BUSYKEY Target key name already exists.");
-const DAMAGED: Failure = Failure::new("ERR DUMP payload version or checksum are wrong");
-const MALFORMED: Failure = Failure::new("ERR Bad data format");
+const BUSY: ErrorReply = ErrorReply::new("BUSYKEY Target key name already exists.");
+const DAMAGED: ErrorReply = ErrorReply::new("ERR DUMP payload version or checksum are wrong");
+const MALFORMED: ErrorReply = ErrorReply::new("ERR Bad data format");
 
 /// The version of the format that Redis 7.0 writes.
 const VERSION: u16 = 10;
@@ -74,7 +74,7 @@ fn write_value(store: &mut Store, key: &[u8], value: &Value) {
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`. As in Redis, `FREQ` counts under
 /// an LFU policy and `IDLETIME` otherwise. Expiries of single fields are left out.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, span, payload, options @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [key, span, payload, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);
@@ -122,7 +122,7 @@ fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
             () if !has_idle && let Some(count) = options.value("freq") => {
                 parsed.frequency = Some(unsigned(count, "ERR Invalid FREQ value, must be >= 0 and <= 255")?);
             }
-            () => return Err(Failure::SYNTAX),
+            () => return Err(ErrorReply::SYNTAX),
         }
     }
     Ok(parsed)

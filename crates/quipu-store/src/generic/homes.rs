@@ -2,7 +2,7 @@
 
 use crate::database::{Database, key_at};
 use crate::format::{HOMES, REMOVALS};
-use crate::protocol::{Args, Failure, OK, Output, Result, is, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, is, reply};
 use crate::store::Store;
 
 const NOT_LINKED: &str = "ERR this site is not linked to the home: add FORCE if decisions may be repeated";
@@ -22,7 +22,7 @@ pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         }
         [prefix, site] => (*prefix, *site, false),
         [prefix, site, force] if is(force, "force") => (*prefix, *site, true),
-        _ => return Err(Failure::MISUSE),
+        _ => return Err(ErrorReply::MISUSE),
     };
     change_home(store, prefix, site, forced)?;
     reply(out, OK)
@@ -30,7 +30,7 @@ pub(crate) fn home(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// Moves or removes a home as `QUIPU.HOME prefix site` does. Fails with the error reply.
 pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result<(), String> {
-    change_home(store, prefix, site, false).map_err(|failure| failure.to_string())
+    change_home(store, prefix, site, false).map_err(|error| error.to_string())
 }
 
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
@@ -42,7 +42,7 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
     }
     let site = if is(site, "none") { "" } else { member(store, site)? };
     if !(forced || site.is_empty() || store.is_present(site)) {
-        return Err(Failure::new(NOT_LINKED));
+        return Err(ErrorReply::new(NOT_LINKED));
     }
     if !forced {
         store.peers.check_clock(site)?;
@@ -53,19 +53,19 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
 
 fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if prefix.is_empty() {
-        return Err(Failure::new("ERR the home of * cannot be removed: NONE lets every site decide"));
+        return Err(ErrorReply::new("ERR the home of * cannot be removed: NONE lets every site decide"));
     }
     if !store.homes.all().contains_key(prefix) {
-        return Err(Failure::new("ERR this prefix has no home of its own: QUIPU.HOME lists them"));
+        return Err(ErrorReply::new("ERR this prefix has no home of its own: QUIPU.HOME lists them"));
     }
     if store.format() < REMOVALS {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR some sites of the cluster run an older Quipu, which cannot remove a home",
         ));
     }
     let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
     if !forced && store.homes.above(prefix).is_some_and(|home| is_away(&home.site)) {
-        return Err(Failure::new(NOT_LINKED));
+        return Err(ErrorReply::new(NOT_LINKED));
     }
     if let Some(home) = store.homes.above(prefix).filter(|_| !forced) {
         store.peers.check_clock(&home.site)?;
@@ -81,7 +81,7 @@ pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         Some(number) => out.integer(i64::try_from(number).unwrap_or(i64::MAX)),
         None if !store.has(key) => out.null(),
         None => {
-            return Err(Failure::new(
+            return Err(ErrorReply::new(
                 "ERR this key is not a lock: only SET with NX or a script writes one, at its home",
             ));
         }
@@ -103,5 +103,5 @@ fn member<'a>(store: &Store, site: &'a [u8]) -> Result<&'a str> {
     // Fields that begin with a zero byte are not sites.
     let is_member = site.first().is_some_and(|byte| *byte != 0) && store.reserved_field(site).is_some();
     let name = std::str::from_utf8(site).ok().filter(|_| is_member);
-    name.ok_or(Failure::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
+    name.ok_or(ErrorReply::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
 }

@@ -5,8 +5,8 @@ use crate::collections::block::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Args, Failure, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits, integer, is,
-    reply, write_map,
+    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits, integer,
+    is, reply, write_map,
 };
 use crate::store::{Store, real_expiry};
 use crate::types::hll::commands::add_registers;
@@ -75,7 +75,7 @@ pub fn scan_keys<'a>(
     database: Database,
     args: &[&[u8]],
 ) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
-    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|failure| failure.to_string())?;
+    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
     let is_visible = |name: &[u8]| database.key_of(name).is_some() && store.get(name).is_some();
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
@@ -103,14 +103,14 @@ pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn O
 pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let seconds = || i64::try_from(store.keys.idle(args[0]) / 1000).unwrap_or(i64::MAX);
     let value =
-        store.get(args[0]).map(|_| (!store.keys.counts_uses()).then(seconds).ok_or(Failure::NO_TIMES));
+        store.get(args[0]).map(|_| (!store.keys.counts_uses()).then(seconds).ok_or(ErrorReply::NO_TIMES));
     reply(out, value.transpose()?)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let frequency = || i64::from(store.keys.frequency(args[0]));
     let value =
-        store.get(args[0]).map(|_| store.keys.counts_uses().then(frequency).ok_or(Failure::NO_COUNTS));
+        store.get(args[0]).map(|_| store.keys.counts_uses().then(frequency).ok_or(ErrorReply::NO_COUNTS));
     reply(out, value.transpose()?)
 }
 
@@ -122,9 +122,9 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         [key, option, count] if is(option, "samples") => match usize::try_from(integer(count)?) {
             Ok(0) => (key, usize::MAX),
             Ok(samples) => (key, samples.max(ENTRIES)),
-            Err(_) => return Err(Failure::SYNTAX),
+            Err(_) => return Err(ErrorReply::SYNTAX),
         },
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     let Some(content) = store.get(key) else { return reply(out, Null) };
     let size = match content.visible_part() {
@@ -217,7 +217,7 @@ pub(crate) fn rename_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bo
 }
 
 pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
     if args[0] != args[1] {
         rename_key(store, args[0], args[1])?;
     }
@@ -225,7 +225,7 @@ pub(crate) fn rename(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn renamenx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    store.get(args[0]).ok_or(Failure::NO_SUCH_KEY)?;
+    store.get(args[0]).ok_or(ErrorReply::NO_SUCH_KEY)?;
     let free = store.get(args[1]).is_none();
     if free {
         rename_key(store, args[0], args[1])?;
@@ -241,7 +241,7 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         if options.flag("replace") {
             replaces = true;
         } else {
-            to = name_in(store, options.value("db").ok_or(Failure::SYNTAX)?, args[1])?;
+            to = name_in(store, options.value("db").ok_or(ErrorReply::SYNTAX)?, args[1])?;
         }
     }
     if args[0] == to {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::database::{Database, RESERVED};
 use crate::keyspace::Content;
-use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, float, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, float, integer, is, reply};
 use crate::store::Store;
 use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
@@ -15,8 +15,8 @@ use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 /// Maximum number of bytes that `SORT` copies from other keys. Patterns can name one key many times, so the data does not bound them.
 const MAX_COPIED: usize = LONGEST;
 
-const TOO_LARGE: Failure =
-    Failure::new("ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len");
+const TOO_LARGE: ErrorReply =
+    ErrorReply::new("ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len");
 
 /// The options of `SORT`.
 struct Sort<'a> {
@@ -55,7 +55,7 @@ impl<'a> Sort<'a> {
                 () if let Some(pattern) = options.value("by") => sort.by = Some(pattern),
                 () if let Some(pattern) = options.value("get") => sort.gets.push(pattern),
                 () if can_store && let Some(key) = options.value("store") => sort.target = Some(key),
-                () => return Err(Failure::SYNTAX),
+                () => return Err(ErrorReply::SYNTAX),
             }
         }
         Ok(sort)
@@ -123,7 +123,7 @@ fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Re
         Some(Kind::List) => {
             Ok(content.part().into_iter().flat_map(|list: &List| list.range(indexes(list.len()))).collect())
         }
-        _ => Err(Failure::WRONG_TYPE),
+        _ => Err(ErrorReply::WRONG_TYPE),
     }
 }
 
@@ -168,7 +168,7 @@ fn sorted<'a>(
 
 fn number(text: &[u8]) -> Result<f64> {
     let number = if text.is_empty() { Some(0.0) } else { float(text.trim_ascii_start()) };
-    number.ok_or(Failure::new("ERR One or more scores can't be converted into double"))
+    number.ok_or(ErrorReply::new("ERR One or more scores can't be converted into double"))
 }
 
 /// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key, `->` comes before a

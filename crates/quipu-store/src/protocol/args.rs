@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::failure::{Failure, Result};
+use super::error::{ErrorReply, Result};
 use crate::number::Number;
 
 /// Arguments without the command's name.
@@ -47,12 +47,12 @@ impl<'a> OptionParser<'a> {
 
 /// Parses an integer.
 pub(crate) fn integer(text: &[u8]) -> Result<i64> {
-    crate::number::parse_integer(text).ok_or(Failure::NOT_INTEGER)
+    crate::number::parse_integer(text).ok_or(ErrorReply::NOT_INTEGER)
 }
 
 /// Parses an integer. Fails with `error` if it does not fit the unsigned type.
 pub(crate) fn unsigned<T: TryFrom<i64>>(text: &[u8], error: &'static str) -> Result<T> {
-    T::try_from(integer(text)?).map_err(|_| Failure::new(error))
+    T::try_from(integer(text)?).map_err(|_| ErrorReply::new(error))
 }
 
 /// Parses an integer. A negative one becomes 0.
@@ -62,7 +62,7 @@ pub(crate) fn saturating(text: &[u8]) -> Result<usize> {
 
 /// Parses a count. Fails with `error` if it is below `min`, or no integer.
 pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<usize> {
-    unsigned(text, error).ok().filter(|count| *count >= min).ok_or(Failure::new(error))
+    unsigned(text, error).ok().filter(|count| *count >= min).ok_or(ErrorReply::new(error))
 }
 
 /// Converts a limit in which 0 stands for none.
@@ -99,16 +99,17 @@ pub(crate) fn float(text: &[u8]) -> Option<f64> {
 
 /// Parses a timeout in milliseconds.
 pub(crate) fn milliseconds(text: &[u8]) -> Result<u64> {
-    let millis = integer(text).map_err(|_| Failure::new("ERR timeout is not an integer or out of range"))?;
-    u64::try_from(millis).map_err(|_| Failure::new("ERR timeout is negative"))
+    let millis =
+        integer(text).map_err(|_| ErrorReply::new("ERR timeout is not an integer or out of range"))?;
+    u64::try_from(millis).map_err(|_| ErrorReply::new("ERR timeout is negative"))
 }
 
 /// Parses a timeout in seconds. Returns milliseconds, rounded up.
 pub(crate) fn seconds(text: &[u8]) -> Result<u64> {
-    let invalid = Failure::new("ERR timeout is not a float or out of range");
+    let invalid = ErrorReply::new("ERR timeout is not a float or out of range");
     let millis = (float(text).ok_or(invalid.clone())? * 1000.0).ceil();
     match millis {
-        ..0.0 => Err(Failure::new("ERR timeout is negative")),
+        ..0.0 => Err(ErrorReply::new("ERR timeout is negative")),
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the number was checked")]
         ..9e18 => Ok(millis as u64),
         _ => Err(invalid),
@@ -132,7 +133,7 @@ impl Unit {
     pub(crate) fn expiry(self, time: i64, now: u64, command: &str) -> Result<u64> {
         let from = if self.from_now { i64::try_from(now).unwrap_or(i64::MAX) } else { 0 };
         let millis = time.checked_mul(self.millis).and_then(|millis| millis.checked_add(from));
-        let millis = millis.ok_or_else(|| Failure::expire_time(command))?;
+        let millis = millis.ok_or_else(|| ErrorReply::expire_time(command))?;
         Ok(u64::try_from(millis).unwrap_or(0))
     }
 }
@@ -142,13 +143,13 @@ pub(crate) fn optional_count(args: Args<'_>) -> Result<Option<usize>> {
     match args {
         [] => Ok(None),
         [count] => at_least(0, count, "ERR value is out of range, must be positive").map(Some),
-        _ => Err(Failure::SYNTAX),
+        _ => Err(ErrorReply::SYNTAX),
     }
 }
 
 /// Parses `key ... timeout`, and returns the keys.
 pub(crate) fn keys_before_timeout(args: Args<'_>) -> Result<Args<'_>> {
-    let (timeout, keys) = args.split_last().ok_or(Failure::SYNTAX)?;
+    let (timeout, keys) = args.split_last().ok_or(ErrorReply::SYNTAX)?;
     seconds(timeout).map(|_| keys)
 }
 
@@ -156,7 +157,7 @@ pub(crate) fn keys_before_timeout(args: Args<'_>) -> Result<Args<'_>> {
 pub(crate) fn keys_and_end(args: Args<'_>) -> Result<(Args<'_>, &[u8], Args<'_>)> {
     let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let Some((keys, [end, options @ ..])) = args[1..].split_at_checked(count) else {
-        return Err(Failure::SYNTAX);
+        return Err(ErrorReply::SYNTAX);
     };
     Ok((keys, end, options))
 }
@@ -166,6 +167,6 @@ pub(crate) fn pop_count(options: Args<'_>) -> Result<usize> {
     match options {
         [] => Ok(1),
         [option, count] if is(option, "count") => at_least(1, count, "ERR count should be greater than 0"),
-        _ => Err(Failure::SYNTAX),
+        _ => Err(ErrorReply::SYNTAX),
     }
 }

@@ -1,13 +1,13 @@
 //! What all commands share: their arguments, replies and errors. The bytes of RESP are the host's job.
 //!
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns.
-//! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `failure.rs`: errors.
+//! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
 //!
 //! Imports: `collections`, `number`.
 
 mod args;
-mod failure;
+mod error;
 mod glob;
 mod output;
 mod random;
@@ -19,7 +19,7 @@ pub(crate) use args::{
     integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count, saturating,
     seconds, unlimited, unsigned,
 };
-pub(crate) use failure::{Failure, Result};
+pub(crate) use error::{ErrorReply, Result};
 pub use glob::fits;
 pub(crate) use output::text_of;
 pub use output::{Output, Recording, Replies, Reply, play};

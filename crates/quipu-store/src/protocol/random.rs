@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::args::{Args, integer, is};
-use super::failure::{Failure, Result};
+use super::error::{ErrorReply, Result};
 use super::output::Output;
 use super::reply::{ToReply, write_entries};
 
@@ -29,10 +29,10 @@ pub(crate) fn distinct_indexes(len: usize, count: usize, rng: &mut fastrand::Rng
 fn random_count(text: &[u8]) -> Result<i64> {
     match integer(text)? {
         count if count >= -REPETITIONS => Ok(count),
-        i64::MIN => Err(Failure::new(
+        i64::MIN => Err(ErrorReply::new(
             "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
         )),
-        _ => Err(Failure::new("ERR value is out of range")),
+        _ => Err(ErrorReply::new("ERR value is out of range")),
     }
 }
 
@@ -50,10 +50,10 @@ impl Random {
         let with_values = match options {
             [] | [_] => false,
             [_, option] if is(option, keyword) => true,
-            _ => return Err(Failure::SYNTAX),
+            _ => return Err(ErrorReply::SYNTAX),
         };
         if with_values && count.is_some_and(|count| count > i64::MAX / 2) {
-            return Err(Failure::new("ERR value is out of range"));
+            return Err(ErrorReply::new("ERR value is out of range"));
         }
         Ok(Self { count, with_values })
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::failure::Result;
+use super::error::Result;
 use super::output::Output;
 
 /// A value that can be written as a reply. Slices and tuples are arrays, `None` is a null, and a `bool` is 0 or 1.

@@ -1,7 +1,7 @@
 //! The options of `SCAN` and its relatives, and the pages that they return.
 
 use super::args::{integer, is};
-use super::failure::{Failure, Result};
+use super::error::{ErrorReply, Result};
 use super::glob;
 use crate::collections::{Cells, Table};
 
@@ -27,7 +27,7 @@ pub(crate) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     pub(crate) fn parse(cursor: &[u8], options: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
-        let invalid = Failure::new("ERR invalid cursor");
+        let invalid = ErrorReply::new("ERR invalid cursor");
         let from = std::str::from_utf8(cursor).ok().and_then(|cursor| cursor.parse().ok()).ok_or(invalid)?;
         let mut scan = Self { from, count: 10, pattern: None, kind: None, names_only: false };
         let mut rest = options.iter();
@@ -36,17 +36,17 @@ impl<'a> Scan<'a> {
                 scan.names_only = true;
                 continue;
             }
-            let value = rest.next().ok_or(Failure::SYNTAX)?;
+            let value = rest.next().ok_or(ErrorReply::SYNTAX)?;
             match () {
                 () if is(option, "count") => {
                     scan.count = usize::try_from(integer(value)?)
                         .ok()
                         .filter(|count| *count > 0)
-                        .ok_or(Failure::SYNTAX)?;
+                        .ok_or(ErrorReply::SYNTAX)?;
                 }
                 () if is(option, "match") => scan.pattern = Some(value),
                 () if is(option, "type") && scanned == Scanned::Keys => scan.kind = Some(value),
-                () => return Err(Failure::SYNTAX),
+                () => return Err(ErrorReply::SYNTAX),
             }
         }
         Ok(scan)

@@ -9,7 +9,7 @@ use quipu_rdb::{libraries, seal_libraries};
 use super::engine::Engine;
 use super::{DirectCaller, SLICE, Script, library};
 use crate::database::Database;
-use crate::protocol::{Failure, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
+use crate::protocol::{ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
 use crate::revisions::set_shared;
 use crate::store::Store;
 use crate::store::scripts::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
@@ -29,9 +29,9 @@ pub(super) fn is_name(name: &str) -> bool {
 
 /// Reads the line `#!lua name=...`, and returns the name of the library.
 fn name_of(text: &[u8]) -> Result<String> {
-    let line = text.strip_prefix(b"#!").ok_or(Failure::new("ERR Missing library metadata"))?;
+    let line = text.strip_prefix(b"#!").ok_or(ErrorReply::new("ERR Missing library metadata"))?;
     let end = line.iter().position(|byte| *byte == b'\n');
-    let line = String::from_utf8_lossy(&line[..end.ok_or(Failure::new("ERR Invalid library metadata"))?]);
+    let line = String::from_utf8_lossy(&line[..end.ok_or(ErrorReply::new("ERR Invalid library metadata"))?]);
     let mut args = line.split_whitespace();
     let engine = args.next().unwrap_or_default();
     let mut name = None;
@@ -39,10 +39,12 @@ fn name_of(text: &[u8]) -> Result<String> {
         let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
         let (_, value) = value.ok_or_else(|| format!("ERR Invalid metadata value given: {arg}"))?;
         if name.replace(value.to_owned()).is_some() {
-            return Err(Failure::new("ERR Invalid metadata value, name argument was given multiple times"));
+            return Err(ErrorReply::new(
+                "ERR Invalid metadata value, name argument was given multiple times",
+            ));
         }
     }
-    let name = name.ok_or(Failure::new("ERR Library name was not given"))?;
+    let name = name.ok_or(ErrorReply::new("ERR Library name was not given"))?;
     if !is_name(&name) {
         return Err(format!("ERR {NAME}").into());
     }
@@ -70,8 +72,8 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
             .into())
         }
     };
-    if let Err(failure) = result {
-        out.error(&failure.to_string());
+    if let Err(error) = result {
+        out.error(&error.to_string());
     }
 }
 
@@ -94,12 +96,12 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
 fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dyn Output) -> Result {
     let (flushes, replaces) = (is(policy, "flush"), is(policy, "replace"));
     if !(flushes || replaces || is(policy, "append")) {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
         ));
     }
     store.require(FORMAT, "functions")?;
-    let codes = libraries(dump).ok_or(Failure::new("ERR DUMP payload version or checksum are wrong"))?;
+    let codes = libraries(dump).ok_or(ErrorReply::new("ERR DUMP payload version or checksum are wrong"))?;
     let mut new = Vec::new();
     for code in codes {
         let name = name_of(&code)?;
@@ -132,7 +134,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
 
 fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
-        let value = postcard::to_allocvec(library).map_err(|_| Failure::SYNTAX)?;
+        let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
         set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), Some(&value));
     }
     Ok(())
@@ -149,7 +151,7 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
             let functions = script.state.registry.take().map(|mut all| std::mem::take(&mut all.functions));
             return functions
                 .filter(|all| !all.is_empty())
-                .ok_or(Failure::new("ERR No functions registered"));
+                .ok_or(ErrorReply::new("ERR No functions registered"));
         }
         Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
         Err(error) => library::error_text(&error),
@@ -160,7 +162,7 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
 fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result {
     let is_known = std::str::from_utf8(name).is_ok_and(|name| store.libraries().all().contains_key(name));
     if !is_known {
-        return Err(Failure::new("ERR Library not found"));
+        return Err(ErrorReply::new("ERR Library not found"));
     }
     set_shared(store, &[LIBRARY_FIELD, name].concat(), None);
     reply(out, OK)
@@ -168,7 +170,7 @@ fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Resul
 
 fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output) -> Result {
     if !mode.is_none_or(|mode| is(mode, "sync") || is(mode, "async")) {
-        return Err(Failure::new("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"));
+        return Err(ErrorReply::new("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"));
     }
     forget_libraries(store);
     reply(out, OK)
@@ -190,7 +192,7 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
         } else if pattern.is_none() && is(option, "libraryname") {
             let name = options
                 .value("libraryname")
-                .ok_or(Failure::new("ERR library name argument was not given"))?;
+                .ok_or(ErrorReply::new("ERR library name argument was not given"))?;
             pattern = Some(name.to_ascii_lowercase());
         } else {
             return Err(format!("ERR Unknown argument {}", String::from_utf8_lossy(option)).into());
@@ -216,7 +218,7 @@ impl Script {
         is_read_only: bool,
     ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
-        let (function, hash, library) = found.ok_or(Failure::new("ERR Function not found"))?;
+        let (function, hash, library) = found.ok_or(ErrorReply::new("ERR Function not found"))?;
         let mut engine = Engine::take(&mut store.rng);
         engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
         let mut script = Self::new(engine, function.name, ScriptFlags(Some(function.flags)), is_read_only)?;

@@ -159,7 +159,7 @@ fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
 }
 
 /// Returns the error reply for an error that the script with this name has not caught.
-pub(super) fn failure_text(error: &Error, name: &str) -> String {
+pub(super) fn uncaught_text(error: &Error, name: &str) -> String {
     let place = error.place().map(|(source, line)| format!(", on @{source}:{line}.")).unwrap_or_default();
     format!("{} script: {name}{place}", error_text(error))
 }

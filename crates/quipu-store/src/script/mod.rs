@@ -25,7 +25,7 @@ use quipu_lua::Progress;
 
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::protocol::{Failure, Output};
+use crate::protocol::{ErrorReply, Output};
 use crate::store::Store;
 use crate::store::scripts::cache::Cache;
 use crate::store::scripts::{Hash, ScriptFlags, ScriptSource, hash};
@@ -148,14 +148,14 @@ impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
     pub fn begin(store: &mut Store, command: &CommandSpec, args: &[&[u8]]) -> Result<Self, String> {
         let source = command.script.ok_or_else(|| format!("ERR {} runs no script", command.name))?;
-        Self::of_source(store, args, source, !command.writes).map_err(|failure| failure.to_string())
+        Self::of_source(store, args, source, !command.writes).map_err(|error| error.to_string())
     }
 
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
     pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
         let checked = Engine::take(&mut store.rng).prepare(&hash, text);
-        checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|failure| failure.to_string())?;
+        checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|error| error.to_string())?;
         Ok(hash)
     }
 
@@ -175,22 +175,22 @@ impl Script {
         args: &[&[u8]],
         source: ScriptSource,
         is_read_only: bool,
-    ) -> Result<Self, Failure> {
-        let [script, count, rest @ ..] = args else { return Err(Failure::SYNTAX) };
+    ) -> Result<Self, ErrorReply> {
+        let [script, count, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
         let count = crate::number::parse_integer(count).ok_or(match source {
-            ScriptSource::Function => Failure::new("ERR Bad number of keys provided"),
-            ScriptSource::Text | ScriptSource::Hash => Failure::NOT_INTEGER,
+            ScriptSource::Function => ErrorReply::new("ERR Bad number of keys provided"),
+            ScriptSource::Text | ScriptSource::Hash => ErrorReply::NOT_INTEGER,
         })?;
         let count =
-            usize::try_from(count).map_err(|_| Failure::new("ERR Number of keys can't be negative"))?;
-        let too_many = Failure::new("ERR Number of keys can't be greater than number of args");
+            usize::try_from(count).map_err(|_| ErrorReply::new("ERR Number of keys can't be negative"))?;
+        let too_many = ErrorReply::new("ERR Number of keys can't be greater than number of args");
         let (keys, rest) = rest.split_at_checked(count).ok_or(too_many)?;
         if source == ScriptSource::Function {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
         let mut engine = Engine::take(&mut store.rng);
         let (hash, flags) = if source == ScriptSource::Hash {
-            let (hash, text) = store.scripts.cache.find(script).ok_or(Failure::NO_SCRIPT)?;
+            let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
             (hash, engine.prepare(&hash, text)?)
         } else {
             let hash = hash(script);
@@ -203,9 +203,9 @@ impl Script {
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
-    fn new(engine: Engine, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, Failure> {
+    fn new(engine: Engine, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
         if is_read_only && flags.is_writer() {
-            return Err(Failure::new("ERR Can not execute a script with write flag using *_ro command."));
+            return Err(ErrorReply::new("ERR Can not execute a script with write flag using *_ro command."));
         }
         Ok(Self { engine, name, state: ScriptState::new(flags, is_read_only), time: Duration::ZERO })
     }
@@ -249,7 +249,7 @@ impl Script {
             Ok(false) if self.is_within(STEPS, MAX_TIME) => return false,
             Ok(false) => self.stop("the script runs too long and was stopped", out),
             Ok(true) => {}
-            Err(error) => out.error(&library::failure_text(&error, &self.name)),
+            Err(error) => out.error(&library::uncaught_text(&error, &self.name)),
         }
         true
     }

@@ -43,7 +43,7 @@ use crate::causal::{Dot, Incarnation, Incarnations, interval};
 use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
-use crate::protocol::{Failure, Result};
+use crate::protocol::{ErrorReply, Result};
 use crate::store::scripts::{LIBRARY_FIELD, Libraries, ScriptFlags};
 use crate::types::stock::Directories;
 use crate::types::stream::STREAM_NODE;
@@ -483,7 +483,7 @@ impl Store {
     /// Returns the content of a key. Fails if readers see another kind.
     pub(crate) fn of_kind(&self, key: &[u8], kind: Kind) -> Result<Option<Content<'_>>> {
         match self.get(key) {
-            Some(content) if content.kind() != Some(kind) => Err(Failure::WRONG_TYPE),
+            Some(content) if content.kind() != Some(kind) => Err(ErrorReply::WRONG_TYPE),
             content => Ok(content),
         }
     }

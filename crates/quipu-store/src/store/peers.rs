@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quipu_crdt::NodeName;
 
-use crate::protocol::{Failure, Result};
+use crate::protocol::{ErrorReply, Result};
 
 /// The other sites.
 #[derive(Default)]
@@ -42,7 +42,7 @@ impl Peers {
     /// Refuses a site as a home if its clock is wrong.
     pub(crate) fn check_clock(&self, site: &str) -> Result {
         if self.wrong_clocks.iter().any(|wrong| wrong.as_str() == site) {
-            return Err(Failure::from(format!(
+            return Err(ErrorReply::from(format!(
                 "ERR the clock of {site} is wrong or not compared yet, so it cannot become the home: see clock_status in its INFO"
             )));
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::Hash;
-use crate::protocol::Failure;
+use crate::protocol::ErrorReply;
 
 /// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
 const EVALUATED: usize = 500;
@@ -31,13 +31,13 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Adds a script for `SCRIPT LOAD`.
-    pub(crate) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), Failure> {
+    pub(crate) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), ErrorReply> {
         if self.texts.get(&hash).is_some_and(|(_, is_loaded)| *is_loaded) {
             return Ok(());
         }
         let size = ENTRY + text.len();
         if self.loaded_bytes + size > MAX_LOADED_BYTES {
-            return Err(Failure::new(FULL));
+            return Err(ErrorReply::new(FULL));
         }
         self.loaded_bytes += size;
         if self.texts.insert(hash, (text.into(), true)).is_some() {

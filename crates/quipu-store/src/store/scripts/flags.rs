@@ -1,6 +1,6 @@
 //! The flags of scripts and functions.
 
-use crate::protocol::Failure;
+use crate::protocol::ErrorReply;
 
 /// The names of the flags, in the order of their bits.
 pub(crate) const FLAGS: [&str; 5] =
@@ -12,23 +12,23 @@ pub(crate) struct ScriptFlags(pub(crate) Option<u8>);
 
 impl ScriptFlags {
     /// Reads the line `#!lua flags=...`.
-    pub(crate) fn of_script(text: &[u8]) -> Result<Self, Failure> {
+    pub(crate) fn of_script(text: &[u8]) -> Result<Self, ErrorReply> {
         let Some(line) = text.strip_prefix(b"#!") else { return Ok(Self(None)) };
         let end = line.iter().position(|byte| *byte == b'\n');
-        let end = end.ok_or(Failure::new("ERR Invalid script shebang"))?;
+        let end = end.ok_or(ErrorReply::new("ERR Invalid script shebang"))?;
         let line = String::from_utf8_lossy(&line[..end]);
         let mut args = line.split_whitespace();
         let engine = args.next().unwrap_or_default();
         if engine != "lua" {
-            return Err(Failure::from(format!("ERR Unexpected engine in script shebang: #!{engine}")));
+            return Err(ErrorReply::from(format!("ERR Unexpected engine in script shebang: #!{engine}")));
         }
         let mut bits = 0;
         for arg in args {
             let flags = arg.strip_prefix("flags=");
             let flags =
-                flags.ok_or_else(|| Failure::from(format!("ERR Unknown lua shebang option: {arg}")))?;
+                flags.ok_or_else(|| ErrorReply::from(format!("ERR Unknown lua shebang option: {arg}")))?;
             for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
-                let unknown = || Failure::from(format!("ERR Unexpected flag in script shebang: {flag}"));
+                let unknown = || ErrorReply::from(format!("ERR Unexpected flag in script shebang: {flag}"));
                 bits |= bit_of(flag.as_bytes()).ok_or_else(unknown)?;
             }
         }

@@ -4,7 +4,7 @@ pub(crate) mod once;
 pub(crate) mod windows;
 
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Args, Failure, Output, Result, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::string::Visible;
 use crate::types::{Kind, Target};
@@ -22,7 +22,7 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let by = integer(args[1])?.checked_neg().ok_or(Failure::new("ERR decrement would overflow"))?;
+    let by = integer(args[1])?.checked_neg().ok_or(ErrorReply::new("ERR decrement would overflow"))?;
     increment(store, args[0], by, out)
 }
 
@@ -32,40 +32,40 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
     }
     store.refresh(key);
     let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.incarnations));
-    let sum = whole_sum(visible.as_ref(), by, Failure::NOT_INTEGER)?;
+    let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
     reply(out, sum)
 }
 
 /// Returns the result of an integer increment. Increments of several sites can add up to more than 64 bits. An increment that leads back is
 /// then accepted.
-pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, failure: Failure) -> Result<i64> {
+pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorReply) -> Result<i64> {
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
         Some(Visible::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
         Some(string) => string.to_bytes().and_then(|bytes| parse_integer(&bytes)).map(Number::from),
     };
-    let Some(before) = before else { return Err(failure) };
-    let too_large = if before.as_integer().is_some() { Failure::OVERFLOW } else { failure };
+    let Some(before) = before else { return Err(error) };
+    let too_large = if before.as_integer().is_some() { ErrorReply::OVERFLOW } else { error };
     before.plus(&by.into()).as_integer().ok_or(too_large)
 }
 
 pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     store.of_kind(key, Kind::String)?;
-    let by = decimal(args[1], Failure::INFINITE)?;
+    let by = decimal(args[1], ErrorReply::INFINITE)?;
     store.refresh(key);
     let visible = store.get(key).map(|content| content.visible(&store.incarnations));
-    let sum = sum(store, visible.as_ref(), &by, Failure::NOT_FLOAT)?;
+    let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
     store.increment(key, &by);
     reply(out, sum.to_string())
 }
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
-pub(crate) fn decimal(text: &[u8], infinite: Failure) -> Result<Number> {
+pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
     let size = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
     let is_infinite = is(size, "inf") || is(size, "infinity");
-    Number::parse(text).ok_or(if is_infinite { infinite } else { Failure::NOT_FLOAT })
+    Number::parse(text).ok_or(if is_infinite { infinite } else { ErrorReply::NOT_FLOAT })
 }
 
 /// Returns the result of a decimal increment.
@@ -73,11 +73,11 @@ pub(crate) fn sum(
     store: &Store,
     visible: Option<&Visible<'_>>,
     by: &Number,
-    failure: Failure,
+    error: ErrorReply,
 ) -> Result<Number> {
-    let before = visible.map_or(Some(Number::ZERO), Visible::to_number).ok_or(failure)?;
-    let sum = before.checked_plus(by).ok_or(Failure::INFINITE)?;
-    if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(Failure::TOO_WIDE) }
+    let before = visible.map_or(Some(Number::ZERO), Visible::to_number).ok_or(error)?;
+    let sum = before.checked_plus(by).ok_or(ErrorReply::INFINITE)?;
+    if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(ErrorReply::TOO_WIDE) }
 }
 
 /// Prepares an increment of a counter or a field, and returns the sum of this incarnation's increments with it.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::Fields;
 use crate::number::Number;
-use crate::protocol::{Args, Failure, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
 use crate::store::Store;
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
 use crate::types::string::Visible;
@@ -22,7 +22,7 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 /// Writes pairs of fields and values, and returns how many fields are new.
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let (key, pairs) = (args[0], &args[1..]);
-    let (pairs, []) = pairs.as_chunks::<2>() else { return Err(Failure::wrong_number(command)) };
+    let (pairs, []) = pairs.as_chunks::<2>() else { return Err(ErrorReply::wrong_number(command)) };
     store.part::<Fields>(key)?;
     store.refresh(key);
     let mut new = 0;
@@ -116,7 +116,7 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let [key, field] = [args[0], args[1]];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
-    let sum = whole_sum(visible.as_ref(), by, Failure::new("ERR hash value is not an integer"))?;
+    let sum = whole_sum(visible.as_ref(), by, ErrorReply::new("ERR hash value is not an integer"))?;
     store.refresh(key);
     increment_field(store, key, field, Number::from(by));
     reply(out, sum)
@@ -124,9 +124,9 @@ pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
-    let by = decimal(args[2], Failure::new("ERR value is NaN or Infinity"))?;
+    let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
-    let sum = sum(store, visible.as_ref(), &by, Failure::new("ERR hash value is not a float"))?;
+    let sum = sum(store, visible.as_ref(), &by, ErrorReply::new("ERR hash value is not a float"))?;
     store.refresh(key);
     increment_field(store, key, field, by);
     reply(out, sum.to_string())

@@ -7,11 +7,11 @@ use serde_bytes::Bytes;
 use super::{Hll, HllShares, hll_of};
 use crate::format::TIMED;
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Args, Failure, OK, Output, Result, reply};
+use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
 use crate::store::Store;
 use crate::types::{Change, Kind};
 
-const WRONG_TYPE: Failure = Failure::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
+const WRONG_TYPE: ErrorReply = ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
 /// Returns the HLL under a key.
 fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {

@@ -10,13 +10,14 @@ use crate::database::key_at;
 use crate::format::LISTS;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice, index_range,
-    integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, unlimited,
+    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
+    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
+    unlimited,
 };
 use crate::store::Store;
 use crate::types::{AnyChange, Change};
 
-const ZERO_RANK: Failure = Failure::new(
+const ZERO_RANK: ErrorReply = ErrorReply::new(
     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... \
      or use negative to start from the end of the list",
 );
@@ -60,7 +61,7 @@ fn index_in(list: &List, index: i64) -> Option<usize> {
 
 /// Parses the name of an end. Returns true for the head.
 fn is_head(arg: &[u8]) -> Result<bool> {
-    choice(arg, &[("left", true), ("right", false)]).ok_or(Failure::SYNTAX)
+    choice(arg, &[("left", true), ("right", false)]).ok_or(ErrorReply::SYNTAX)
 }
 
 /// `LPUSH`, `RPUSH` and their relatives that need an existing list.
@@ -85,7 +86,7 @@ pub(crate) fn push(
 /// `LPOP` and `RPOP`.
 pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
     if args.len() > 2 {
-        return Err(Failure::wrong_number(if is_head { "lpop" } else { "rpop" }));
+        return Err(ErrorReply::wrong_number(if is_head { "lpop" } else { "rpop" }));
     }
     let count = optional_count(&args[1..])?;
     let is_there = store.part::<List>(args[0])?.is_some();
@@ -118,18 +119,18 @@ pub(crate) fn lindex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (args[0], args[2]);
-    let list = store.part::<List>(key)?.ok_or(Failure::NO_SUCH_KEY)?;
+    let list = store.part::<List>(key)?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     let index = index_in(list, integer(args[1])?);
     let position = index.and_then(|index| list.position(index));
-    let position = position.ok_or(Failure::new("ERR index out of range"))?;
+    let position = position.ok_or(ErrorReply::new("ERR index out of range"))?;
     put_element(store, key, position, value);
     reply(out, OK)
 }
 
 /// `LINSERT key BEFORE|AFTER pivot element`.
 pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, side, pivot, value] = *args else { return Err(Failure::SYNTAX) };
-    let is_after = choice(side, &[("after", true), ("before", false)]).ok_or(Failure::SYNTAX)?;
+    let [key, side, pivot, value] = *args else { return Err(ErrorReply::SYNTAX) };
+    let is_after = choice(side, &[("after", true), ("before", false)]).ok_or(ErrorReply::SYNTAX)?;
     let Some(list) = store.part::<List>(key)? else { return reply(out, 0_i64) };
     let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
         return reply(out, -1_i64);
@@ -248,7 +249,7 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         } else if let Some(number) = options.value("count") {
             count = Some(at_least(0, number, "ERR COUNT can't be negative")?);
         } else {
-            let number = options.value("maxlen").ok_or(Failure::SYNTAX)?;
+            let number = options.value("maxlen").ok_or(ErrorReply::SYNTAX)?;
             max = at_least(0, number, "ERR MAXLEN can't be negative")?;
         }
     }

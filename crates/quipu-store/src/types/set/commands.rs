@@ -7,7 +7,7 @@ use serde_bytes::Bytes;
 use super::Members;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Args, Failure, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
+    Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
     optional_count, reply, unlimited,
 };
 use crate::store::Store;
@@ -105,7 +105,7 @@ pub(crate) fn srandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     let mut rng = store.rng.clone();
     let set = store.part::<Members>(args[0])?;
     if args.len() > 2 {
-        return Err(Failure::SYNTAX);
+        return Err(ErrorReply::SYNTAX);
     }
     let entry = |index| Some((set?.nth(index)?, Null));
     Random::parse(&args[1..], "")?.write(set.map_or(0, Members::len), &mut rng, entry, out);
@@ -203,11 +203,11 @@ pub(crate) fn store_result(
 pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let keys = args.get(1..=count);
-    let keys = keys.ok_or(Failure::new("ERR Number of keys can't be greater than number of args"))?;
+    let keys = keys.ok_or(ErrorReply::new("ERR Number of keys can't be greater than number of args"))?;
     let limit = match &args[count + 1..] {
         [] => 0,
         [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     reply(out, common(store, keys)?.take(unlimited(limit)).count())
 }

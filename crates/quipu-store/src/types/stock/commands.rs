@@ -1,7 +1,7 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::writes::{add_stock, give_stock, linked_directory, stock_at, take_stock};
-use crate::protocol::{Args, Failure, Output, Result, ToReply, integer, is, write_fields, write_map};
+use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map};
 use crate::store::Store;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
@@ -12,7 +12,7 @@ pub(crate) const TIMEOUT: u64 = 10_000;
 /// `QUIPU.STOCK`: sells from a stock, or shows it. If this site has too little, the reply to `TAKE` is a null. A host then asks the other
 /// sites.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(key) = args.get(1) else { return Err(Failure::MISUSE) };
+    let Some(key) = args.get(1) else { return Err(ErrorReply::MISUSE) };
     let stock = stock_at(store, key)?;
     match args {
         [action, _] if is(action, "show") => {
@@ -28,11 +28,11 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         [action, _, count] if is(action, "add") => {
             let count = units(count)?;
             if store.directories.own() == 0 {
-                return Err(Failure::new(
+                return Err(ErrorReply::new(
                     "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
                 ));
             }
-            let left = stock.left().checked_add(count).ok_or(Failure::OVERFLOW)?;
+            let left = stock.left().checked_add(count).ok_or(ErrorReply::OVERFLOW)?;
             add_stock(store, key, count);
             out.integer(left);
         }
@@ -49,16 +49,18 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                 return Err(format!("ERR this site has only {} to give", stock.here).into());
             }
             if linked_directory(store, site).is_none() {
-                return Err(Failure::new("ERR no linked site has this name: QUIPU.MEMBERS lists the sites"));
+                return Err(ErrorReply::new(
+                    "ERR no linked site has this name: QUIPU.MEMBERS lists the sites",
+                ));
             }
             if !give_stock(store, key, count, site) {
-                return Err(Failure::new(
+                return Err(ErrorReply::new(
                     "TRYAGAIN the stock was just created at a site whose clock is ahead",
                 ));
             }
             out.integer(stock.here - count);
         }
-        _ => return Err(Failure::MISUSE),
+        _ => return Err(ErrorReply::MISUSE),
     }
     Ok(())
 }
@@ -72,7 +74,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
             (_, None) => return Ok(Some(0)),
             (_, id) => id,
         },
-        _ => return Err(Failure::MISUSE),
+        _ => return Err(ErrorReply::MISUSE),
     };
     if take_stock(store, key, count).is_none() {
         return Ok(None);
@@ -86,5 +88,5 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
 
 pub(crate) fn units(count: &[u8]) -> Result<i64> {
     let count = integer(count).ok().filter(|count| *count > 0);
-    count.ok_or(Failure::new("ERR the number of units must be a positive integer"))
+    count.ok_or(ErrorReply::new("ERR the number of units must be a positive integer"))
 }

@@ -7,7 +7,7 @@ use crate::causal::interval;
 use crate::format::GENERATIONS;
 use crate::number::{Number, parse_integer};
 use crate::ordered;
-use crate::protocol::{Failure, Result};
+use crate::protocol::{ErrorReply, Result};
 use crate::store::Store;
 use crate::types::hash::commands::{increment_field, pairs};
 
@@ -146,11 +146,11 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     let mut generations = Vec::new();
     let mut valid = Vec::new();
     for (field, value) in pairs(store, name)? {
-        let field = std::str::from_utf8(field).map_err(|_| Failure::WRONG_TYPE)?;
+        let field = std::str::from_utf8(field).map_err(|_| ErrorReply::WRONG_TYPE)?;
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());
         } else {
-            valid.push(share_of(field, parse_integer(&value).unwrap_or(0)).ok_or(Failure::WRONG_TYPE)?);
+            valid.push(share_of(field, parse_integer(&value).unwrap_or(0)).ok_or(ErrorReply::WRONG_TYPE)?);
         }
     }
     ordered::sort(&mut generations);

@@ -10,7 +10,7 @@ use super::id::Id;
 use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{
-    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
+    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
     unsigned,
 };
 use crate::store::Store;
@@ -19,11 +19,11 @@ use crate::types::StreamEntry;
 /// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
 const NODES: usize = 100;
 
-const INVALID_ID: Failure = Failure::new("ERR Invalid stream ID specified as stream command argument");
-const TOO_SMALL: Failure =
-    Failure::new("ERR The ID specified in XADD is equal or smaller than the target stream top item");
-const TWO_LIMITS: Failure =
-    Failure::new("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+const INVALID_ID: ErrorReply = ErrorReply::new("ERR Invalid stream ID specified as stream command argument");
+const TOO_SMALL: ErrorReply =
+    ErrorReply::new("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+const TWO_LIMITS: ErrorReply =
+    ErrorReply::new("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
 
 /// Parses an id. If it has only a time, the count is `missing`.
 pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
@@ -106,7 +106,7 @@ impl<'a> XaddOptions<'a> {
             } else if let Some(number) = options.value("limit") {
                 max = Some(unsigned(number, "ERR The LIMIT argument must be >= 0.")?);
             } else if !adds {
-                return Err(Failure::SYNTAX);
+                return Err(ErrorReply::SYNTAX);
             } else if options.flag("nomkstream") {
                 only_known = true;
             } else if options.flag("late") {
@@ -115,7 +115,7 @@ impl<'a> XaddOptions<'a> {
                 break;
             }
         }
-        Err(Failure::new(match (limit, max) {
+        Err(ErrorReply::new(match (limit, max) {
             (None, Some(1..)) => {
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
             }
@@ -161,13 +161,13 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
     let XaddOptions { trim, only_known, is_late, rest } = XaddOptions::parse(&args[1..], true)?;
-    let (wanted, texts) = rest.split_first().ok_or_else(|| Failure::wrong_number("xadd"))?;
+    let (wanted, texts) = rest.split_first().ok_or_else(|| ErrorReply::wrong_number("xadd"))?;
     let wanted = NewId::parse(wanted)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
-        return Err(Failure::wrong_number("xadd"));
+        return Err(ErrorReply::wrong_number("xadd"));
     }
     if matches!(wanted, NewId::Id(Id::MIN)) {
-        return Err(Failure::new("ERR The ID specified in XADD must be greater than 0-0"));
+        return Err(ErrorReply::new("ERR The ID specified in XADD must be greater than 0-0"));
     }
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && only_known {
@@ -175,7 +175,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     let last = stream.map_or(Id::MIN, Stream::last_id);
     if last == Id::MAX {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR The stream has exhausted the last possible ID, unable to add more items",
         ));
     }
@@ -257,21 +257,21 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             added = Some(unsigned(number, "ERR entries_added must be positive")?);
             continue;
         }
-        removed = Some(id(options.value("maxdeletedid").ok_or(Failure::SYNTAX)?, 0)?);
+        removed = Some(id(options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?, 0)?);
         if removed > Some(last) {
-            return Err(Failure::new(
+            return Err(ErrorReply::new(
                 "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
             ));
         }
     }
-    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR The ID specified in XSETID is smaller than the target stream top item",
         ));
     }
     if added.is_some_and(|added| added < stream.len() as u64) {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
@@ -286,7 +286,7 @@ pub(crate) fn xrange(store: &mut Store, args: Args<'_>, is_back: bool, out: &mut
     let mut max = usize::MAX;
     let mut options = OptionParser(&args[3..]);
     while options.has_more() {
-        max = saturating(options.value("count").ok_or(Failure::SYNTAX)?)?;
+        max = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?)?;
     }
     match store.part::<Stream>(args[0])? {
         None => reply(out, Vec::<Id>::new()),

@@ -12,7 +12,7 @@ use super::writes::{claim, set_string, string_text, write_part, write_string};
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Args, Failure, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
+    Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
     index_range, integer, is, reply, unsigned,
 };
 use crate::store::Store;
@@ -96,12 +96,12 @@ impl<'a> SetOptions<'a> {
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => parsed.keeps_expiry = true,
                 () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
                 () if parsed.time.is_some() || parsed.keeps_expiry || parsed.persists => {
-                    return Err(Failure::SYNTAX);
+                    return Err(ErrorReply::SYNTAX);
                 }
                 () => {
                     let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
                     parsed.time =
-                        Some(rest.next().copied().zip(choice(option, &units)).ok_or(Failure::SYNTAX)?);
+                        Some(rest.next().copied().zip(choice(option, &units)).ok_or(ErrorReply::SYNTAX)?);
                 }
             }
         }
@@ -122,7 +122,7 @@ pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> boo
 /// Parses a time, which must be positive, and returns the expiry.
 fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
     match integer(time)? {
-        ..=0 => Err(Failure::expire_time(command)),
+        ..=0 => Err(ErrorReply::expire_time(command)),
         time => unit.expiry(time, now, command),
     }
 }
@@ -208,7 +208,7 @@ pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("mset")) };
+    let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::wrong_number("mset")) };
     for [key, value] in pairs {
         set_string(store, key, value);
     }
@@ -216,7 +216,7 @@ pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::wrong_number("msetnx")) };
+    let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::wrong_number("msetnx")) };
     let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
     if free {
         for [key, value] in pairs {
@@ -230,7 +230,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if length + args[1].len() > LONGEST {
-        return Err(Failure::TOO_LONG);
+        return Err(ErrorReply::TOO_LONG);
     }
     reply(out, write_part(store, args[0], length, args[1]))
 }
@@ -241,7 +241,7 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     if args[2].is_empty() {
         return reply(out, length);
     }
-    offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(Failure::TOO_LONG)?;
+    offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(ErrorReply::TOO_LONG)?;
     reply(out, write_part(store, args[0], offset, args[2]))
 }
 

@@ -16,13 +16,13 @@ use crate::database::key_at;
 use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
-    Args, Failure, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
+    Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
     keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
 use crate::store::Store;
 use crate::types::string::Rule;
 
-const NOT_A_NUMBER: Failure = Failure::new("ERR resulting score is not a number (NaN)");
+const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
 
 /// Replaces the content of a key with a sorted set, and replies with its length.
 pub(crate) fn keep_scores(
@@ -76,13 +76,13 @@ impl ZaddOptions {
 
     fn check(&self, pairs: usize) -> Result {
         if self.only_new && self.only_known {
-            return Err(Failure::new("ERR XX and NX options at the same time are not compatible"));
+            return Err(ErrorReply::new("ERR XX and NX options at the same time are not compatible"));
         }
         if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
-            return Err(Failure::new("ERR GT, LT, and/or NX options at the same time are not compatible"));
+            return Err(ErrorReply::new("ERR GT, LT, and/or NX options at the same time are not compatible"));
         }
         if self.increments && pairs > 1 {
-            return Err(Failure::new("ERR INCR option supports a single increment-element pair"));
+            return Err(ErrorReply::new("ERR INCR option supports a single increment-element pair"));
         }
         Ok(())
     }
@@ -115,12 +115,12 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let (options, count) = ZaddOptions::parse(&args[1..]);
     let (pairs, rest) = args[1 + count..].as_chunks::<2>();
     if pairs.is_empty() || !rest.is_empty() {
-        return Err(Failure::SYNTAX);
+        return Err(ErrorReply::SYNTAX);
     }
     options.check(pairs.len())?;
     let mut scores = Vec::with_capacity(pairs.len());
     for [score, member] in pairs {
-        scores.push((*member, float(score).ok_or(Failure::NOT_FLOAT)?));
+        scores.push((*member, float(score).ok_or(ErrorReply::NOT_FLOAT)?));
     }
     if options.increments {
         return increment(store, args[0], scores[0], &options, out);
@@ -160,7 +160,7 @@ fn add(
 }
 
 pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let by = float(args[1]).ok_or(Failure::NOT_FLOAT)?;
+    let by = float(args[1]).ok_or(ErrorReply::NOT_FLOAT)?;
     let options = ZaddOptions { increments: true, ..ZaddOptions::default() };
     increment(store, args[0], (args[2], by), &options, out)
 }
@@ -292,7 +292,7 @@ fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
 pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (keys, end, options) = keys_and_end(args)?;
     let count = pop_count(options)?;
-    let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(Failure::SYNTAX)?;
+    let is_last = choice(end, &[("min", false), ("max", true)]).ok_or(ErrorReply::SYNTAX)?;
     for key in keys {
         if store.part::<SortedSet>(key)?.is_some() {
             return reply(out, (key_at(key), take(store, key, count, is_last)));

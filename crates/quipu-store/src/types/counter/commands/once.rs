@@ -10,7 +10,7 @@ use super::{total_after, whole_sum};
 use crate::format::IDS;
 use crate::keyspace::Object;
 use crate::number::parse_integer;
-use crate::protocol::{Args, Failure, Null, OK, Output, Result, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, Null, OK, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::counter::ids::{Digest, IdChange};
 use crate::types::string::writes::claim;
@@ -21,7 +21,7 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let key = args[0];
     let by = integer(args[1])?;
     if !is(args[2], "id") {
-        return Err(Failure::MISUSE);
+        return Err(ErrorReply::MISUSE);
     }
     let (sum, new) = look(store, key, by, args[3])?;
     if let Some(id) = new {
@@ -34,10 +34,10 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
 pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
     if store.format() < IDS {
-        return Err(Failure::new("ERR some sites of the cluster run an older Quipu, which knows no ids"));
+        return Err(ErrorReply::new("ERR some sites of the cluster run an older Quipu, which knows no ids"));
     }
     if id.is_empty() {
-        return Err(Failure::new("ERR the id is empty, so it cannot tell one event from another"));
+        return Err(ErrorReply::new("ERR the id is empty, so it cannot tell one event from another"));
     }
     let id = digest(id);
     let known = counted(store, key, &id);
@@ -45,7 +45,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         return Err(format!("ERR this id was counted with {known}").into());
     }
     let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.incarnations));
-    let sum = whole_sum(visible.as_ref(), if known.is_some() { 0 } else { by }, Failure::NOT_INTEGER)?;
+    let sum = whole_sum(visible.as_ref(), if known.is_some() { 0 } else { by }, ErrorReply::NOT_INTEGER)?;
     Ok((sum, Some(id).filter(|_| known.is_none())))
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         [] => return reply(out, known),
         [position] => (position, last),
         [position, after, previous] if is(after, "after") => (position, parse_position(previous)?),
-        _ => return Err(Failure::MISUSE),
+        _ => return Err(ErrorReply::MISUSE),
     };
     if parse_position(position)? <= last || previous != last {
         return reply(out, Null);
@@ -93,5 +93,6 @@ fn parse_position(text: &[u8]) -> Result<SourcePosition> {
     let number = |text| parse_integer(text).and_then(|number| u64::try_from(number).ok());
     let mut parts = text.splitn(2, |byte| *byte == b'-').map(number);
     let position = parts.next().flatten().zip(parts.next().unwrap_or(Some(0)));
-    position.ok_or(Failure::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
+    position
+        .ok_or(ErrorReply::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::keyspace::{Content, NEVER};
 use crate::number::{Number, parse_integer};
-use crate::protocol::{Args, Failure, Output, Result, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, Output, Result, integer, is, reply};
 use crate::store::Store;
 use crate::types::hash::commands::{increment_field, pairs};
 
@@ -40,16 +40,16 @@ struct WindowOptions {
 
 impl WindowOptions {
     fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
-        let (pairs, []) = args.as_chunks::<2>() else { return Err(Failure::MISUSE) };
+        let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::MISUSE) };
         let (mut at, mut seconds) = (now, window.seconds);
         for [option, value] in pairs {
             match integer(value)? {
                 time if is(option, "at") => at = millis(time, now)?,
                 length @ 1..=LONGEST if is(option, "last") => seconds = length,
                 _ if is(option, "last") => {
-                    return Err(Failure::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
+                    return Err(ErrorReply::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
                 }
-                _ => return Err(Failure::MISUSE),
+                _ => return Err(ErrorReply::MISUSE),
             }
         }
         Ok(Self { at, seconds })
@@ -69,11 +69,11 @@ impl WindowOptions {
 /// Returns the time of an event. A time in another unit would make it too old for every window, or one of today.
 fn millis(time: i64, now: u64) -> Result<u64> {
     let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
-    let time = known.ok_or(Failure::new(
+    let time = known.ok_or(ErrorReply::new(
         "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
     ))?;
     if time > now + AHEAD {
-        return Err(Failure::new("ERR AT is more than ten minutes ahead of the server's clock"));
+        return Err(ErrorReply::new("ERR AT is more than ten minutes ahead of the server's clock"));
     }
     Ok(time.min(now))
 }
@@ -83,7 +83,7 @@ pub(crate) fn window(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     match args {
         [action, rest @ ..] if is(action, "add") && rest.len() > 1 => add(store, rest, out),
         [action, rest @ ..] if is(action, "count") && !rest.is_empty() => count(store, rest, out),
-        _ => Err(Failure::MISUSE),
+        _ => Err(ErrorReply::MISUSE),
     }
 }
 
@@ -101,7 +101,7 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     }
     let begin = options.at - options.at % options.width();
     let is_new = window.buckets.iter().all(|(known, _)| *known != begin);
-    let sum = sum.checked_add(by).ok_or(Failure::OVERFLOW)?;
+    let sum = sum.checked_add(by).ok_or(ErrorReply::OVERFLOW)?;
     store.refresh(key);
     increment_field(store, key, begin.to_string().as_bytes(), Number::from(by));
     // Another site can have removed the field meanwhile, so each bucket brings it again.
@@ -153,7 +153,7 @@ impl Window {
             match (begin, parse_integer(&value)) {
                 (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),
                 (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
-                _ => return Err(Failure::WRONG_TYPE),
+                _ => return Err(ErrorReply::WRONG_TYPE),
             }
         }
         Ok(window)

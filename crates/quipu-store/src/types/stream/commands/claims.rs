@@ -4,7 +4,7 @@ use serde_bytes::Bytes;
 
 use super::groups::{find_group, progress_with};
 use super::{end, id};
-use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, integer, saturating};
+use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{GroupChange, Progress};
@@ -86,7 +86,7 @@ impl XclaimOptions {
                     parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok()
                 }
                 () if let Some(last) = options.value("lastid") => parsed.last = id(last, 0)?,
-                () => return Err(Failure::unknown_option("XCLAIM", option)),
+                () => return Err(ErrorReply::unknown_option("XCLAIM", option)),
             }
         }
         Ok(parsed)
@@ -95,7 +95,7 @@ impl XclaimOptions {
 
 /// `XCLAIM key group consumer min-idle-time id [id ...] [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, _, idle, rest @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [key, name, _, idle, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let (stream, group) = find_group(store, key, name, "")?;
     let idle = least_idle(idle, "XCLAIM")?;
     let now = store.now();
@@ -127,7 +127,7 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, _, idle, first, options @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [key, name, _, idle, first, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let idle = least_idle(idle, "XAUTOCLAIM")?;
     let first = end(first, false)?;
     let now = store.now();
@@ -139,9 +139,9 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             only_ids = true;
             continue;
         }
-        count = saturating(options.value("count").ok_or(Failure::SYNTAX)?).unwrap_or(0);
+        count = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?).unwrap_or(0);
         if !(1..=MAX_COUNT).contains(&(count as u64)) {
-            return Err(Failure::new("ERR COUNT must be > 0"));
+            return Err(ErrorReply::new("ERR COUNT must be > 0"));
         }
     }
     let (stream, group) = find_group(store, key, name, "")?;

@@ -11,7 +11,7 @@ use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
 use crate::format::STREAMS;
 use crate::protocol::{
-    Args, Failure, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply, saturating,
+    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply, saturating,
     unlimited,
 };
 use crate::store::Store;
@@ -21,7 +21,7 @@ use crate::types::stream::id::Id;
 use crate::types::stream::pending::Pending;
 use crate::types::stream::writes::{change_group, new_birth, set_last_id};
 
-const NO_STREAM: Failure = Failure::new(
+const NO_STREAM: ErrorReply = ErrorReply::new(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
 );
 
@@ -34,7 +34,7 @@ pub(crate) fn find_group<'a>(
 ) -> Result<(&'a Stream, &'a Group)> {
     let found = store.part::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
-        Failure::no_group(format_args!(
+        ErrorReply::no_group(format_args!(
             "No such key '{}' or consumer group '{}'{place}",
             text(key),
             text(name)
@@ -105,8 +105,12 @@ fn existing<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
     stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))
 }
 
-pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> Failure {
-    Failure::no_group(format_args!("No such consumer group '{}' for key name '{}'", text(group), text(key)))
+pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> ErrorReply {
+    ErrorReply::no_group(format_args!(
+        "No such consumer group '{}' for key name '{}'",
+        text(group),
+        text(key)
+    ))
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
@@ -119,9 +123,10 @@ fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u
             makes_stream = true;
             continue;
         }
-        let number = options.value("entriesread").ok_or_else(|| Failure::wrong_subcommand("XGROUP", name))?;
+        let number =
+            options.value("entriesread").ok_or_else(|| ErrorReply::wrong_subcommand("XGROUP", name))?;
         read = match integer(number)? {
-            ..-1 => return Err(Failure::new("ERR value for ENTRIESREAD must be positive or -1")),
+            ..-1 => return Err(ErrorReply::new("ERR value for ENTRIESREAD must be positive or -1")),
             number => u64::try_from(number).ok(),
         };
     }
@@ -139,7 +144,7 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     }
     let place = place(stream, args[2])?;
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
-        return Err(Failure::new("BUSYGROUP Consumer Group name already exists"));
+        return Err(ErrorReply::new("BUSYGROUP Consumer Group name already exists"));
     }
     if stream.is_none() {
         store.refresh(key);
@@ -220,7 +225,7 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
             continue;
         }
         if *after == b"$" {
-            return Err(Failure::new(
+            return Err(ErrorReply::new(
                 "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
             ));
         }
@@ -309,7 +314,7 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let (first, last, count, consumer) = match options.0 {
         [first, last, count] => (first, last, count, None),
         [first, last, count, consumer] => (first, last, count, Some(*consumer)),
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     let count = saturating(count)?;
     let (first, last) = (end(first, false)?, end(last, true)?);

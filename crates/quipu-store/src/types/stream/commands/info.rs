@@ -2,7 +2,7 @@
 
 use super::groups::no_such_group;
 use crate::protocol::{
-    Args, Failure, Output, Result, ToReply, integer, is, unlimited, write_fields, write_map,
+    Args, ErrorReply, Output, Result, ToReply, integer, is, unlimited, write_fields, write_map,
 };
 use crate::store::Store;
 use crate::types::stream::groups::Group;
@@ -11,20 +11,20 @@ use crate::types::stream::{STREAM_NODE, Stream};
 
 /// `XINFO STREAM key [FULL [COUNT count]]`.
 pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     match args[1..] {
         [] => describe(stream, out),
         [full] if is(full, "full") => describe_all(stream, 10, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
             describe_all(stream, unlimited(usize::try_from(integer(number)?).unwrap_or(10)), out)
         }
-        _ => return Err(Failure::MISUSE),
+        _ => return Err(ErrorReply::MISUSE),
     }
     Ok(())
 }
 
 pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     out.array(stream.count_groups());
     for group in stream.groups() {
         out.map(6);
@@ -36,7 +36,7 @@ pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(Failure::NO_SUCH_KEY)?;
+    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     let group = stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))?;
     out.array(group.consumers().len());
     for (name, seen) in group.consumers() {

@@ -3,7 +3,7 @@
 use super::{INVALID_ID, id};
 use crate::database::key_at;
 use crate::protocol::{
-    Args, Failure, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
+    Args, ErrorReply, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
     unlimited,
 };
 use crate::store::Store;
@@ -17,8 +17,9 @@ const MAX_ENTRIES: usize = 1000;
 /// The byte between an id and the number of an arrival, in the place of an id. Clients do not write it.
 pub(crate) const SEPARATOR: char = '\0';
 
-const UNBALANCED: Failure =
-    Failure::new("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+const UNBALANCED: ErrorReply = ErrorReply::new(
+    "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.",
+);
 
 /// The arguments of `XREAD` or `XREADGROUP`.
 #[derive(Default)]
@@ -52,22 +53,22 @@ impl<'a> Reading<'a> {
                 needs_group("NOACK")?;
                 reading.acknowledges = true;
             } else {
-                return Err(Failure::SYNTAX);
+                return Err(ErrorReply::SYNTAX);
             }
         }
         match options.0.len() {
-            0 => return Err(Failure::SYNTAX),
+            0 => return Err(ErrorReply::SYNTAX),
             count if count % 2 == 1 => return Err(UNBALANCED),
             count => (reading.keys, reading.ids) = options.0.split_at(count / 2),
         }
         if of_group && reading.group.is_none() {
-            return Err(Failure::new("ERR Missing GROUP option for XREADGROUP"));
+            return Err(ErrorReply::new("ERR Missing GROUP option for XREADGROUP"));
         }
         Ok(reading)
     }
 }
 
-fn only_for_groups(option: &str) -> Failure {
+fn only_for_groups(option: &str) -> ErrorReply {
     format!("ERR The {option} option is only supported by XREADGROUP. You called XREAD instead.").into()
 }
 
@@ -83,7 +84,7 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
         return Ok(stream.map(Stream::now).unwrap_or_default());
     }
     if text == b">" {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
         ));
     }

@@ -6,7 +6,7 @@ use super::string_range;
 use crate::format::BITS;
 use crate::keyspace::Content;
 use crate::ordered;
-use crate::protocol::{Args, Failure, Output, Result, choice, integer, is, reply};
+use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::Store;
 use crate::types::Kind;
 use crate::types::string::bits::has;
@@ -19,7 +19,7 @@ const SEARCHED: usize = 4096;
 /// Maximum number of bytes between two numbers of `BITFIELD` that are read and written as one part.
 const MAX_GAP: usize = 1024;
 
-const BAD_OFFSET: Failure = Failure::new("ERR bit offset is not an integer or out of range");
+const BAD_OFFSET: ErrorReply = ErrorReply::new("ERR bit offset is not an integer or out of range");
 
 /// Parses the position of a bit.
 fn position(text: &[u8]) -> Result<u32> {
@@ -41,7 +41,7 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let is_one = match integer(args[2]) {
         Ok(0) => false,
         Ok(1) => true,
-        _ => return Err(Failure::new("ERR bit is not an integer or out of range")),
+        _ => return Err(ErrorReply::new("ERR bit is not an integer or out of range")),
     };
     store.require(BITS, "bitmaps")?;
     let (old, length) = bit_of(store, args[0], at)?;
@@ -60,7 +60,7 @@ fn range([start, end]: [i64; 2], unit: &[&[u8]], length: usize) -> Result<Range<
         [] => 8,
         [unit] if is(unit, "byte") => 8,
         [unit] if is(unit, "bit") => 1,
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     let units = string_range(length * 8 / width, start, end);
     Ok(units.start * width..units.end * width)
@@ -78,7 +78,7 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
                 range(ends, unit, string.len())?
             }
         }
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
@@ -93,7 +93,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let is_one = match integer(args[1])? {
         0 => false,
         1 => true,
-        _ => return Err(Failure::new("ERR The bit argument must be 1 or 0.")),
+        _ => return Err(ErrorReply::new("ERR The bit argument must be 1 or 0.")),
     };
     let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
     let (bits, has_end) = match &args[2..] {
@@ -102,7 +102,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         [start, end, unit @ ..] => {
             let start = integer(start)?;
             if unit.len() > 1 || unit.iter().any(|unit| !is(unit, "bit") && !is(unit, "byte")) {
-                return Err(Failure::SYNTAX);
+                return Err(ErrorReply::SYNTAX);
             }
             (range([start, integer(end)?], unit, string.len())?, true)
         }
@@ -137,7 +137,7 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
 }
 
 pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [operation, target, keys @ ..] = args else { return Err(Failure::SYNTAX) };
+    let [operation, target, keys @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let result = joined(store, operation, keys)?;
     if !result.is_empty() {
         set_string(store, target, &result);
@@ -155,9 +155,9 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
         () if is(operation, "xor") => |one, other| one ^ other,
         () if is(operation, "not") && keys.len() == 1 => |_, _| 0,
         () if is(operation, "not") => {
-            return Err(Failure::new("ERR BITOP NOT must be called with a single source key."));
+            return Err(ErrorReply::new("ERR BITOP NOT must be called with a single source key."));
         }
-        () => return Err(Failure::SYNTAX),
+        () => return Err(ErrorReply::SYNTAX),
     };
     let mut result = store.string(keys[0])?.unwrap_or_default().into_owned();
     if is(operation, "not") {
@@ -207,7 +207,7 @@ impl Field {
             Some((b'u', width)) => (false, integer(width).ok().filter(|width| (1..=63).contains(width))),
             _ => (false, None),
         };
-        let width = width.ok_or(Failure::new(
+        let width = width.ok_or(ErrorReply::new(
             "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
         ))?;
         let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
@@ -274,11 +274,12 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
             [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
             [kind, ..] if is(name, "overflow") => {
                 let kinds = [("wrap", Overflow::Wrap), ("sat", Overflow::Saturate), ("fail", Overflow::Fail)];
-                overflow = choice(kind, &kinds).ok_or(Failure::new("ERR Invalid OVERFLOW type specified"))?;
+                overflow =
+                    choice(kind, &kinds).ok_or(ErrorReply::new("ERR Invalid OVERFLOW type specified"))?;
                 args = &rest[1..];
                 continue;
             }
-            _ => return Err(Failure::SYNTAX),
+            _ => return Err(ErrorReply::SYNTAX),
         };
         fields.push(Field::parse(name, &rest[..used], overflow)?);
         args = &rest[used..];
@@ -334,7 +335,7 @@ fn run_fields(
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     if fields(&args[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
-        return Err(Failure::new("ERR BITFIELD_RO only supports the GET subcommand"));
+        return Err(ErrorReply::new("ERR BITFIELD_RO only supports the GET subcommand"));
     }
     bitfield(store, args, out)
 }

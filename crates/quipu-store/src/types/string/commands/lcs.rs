@@ -1,6 +1,6 @@
 //! `LCS`: the longest text whose bytes are in two strings, in the same order.
 
-use crate::protocol::{Args, Failure, OptionParser, Output, Result, ToReply, saturating, write_fields};
+use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields};
 use crate::store::Store;
 use crate::types::string::value::LONGEST;
 
@@ -14,7 +14,7 @@ struct Common {
 pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let string = |key| {
         let string = store.string(key);
-        string.map_err(|_| Failure::new("ERR The specified keys must contain string values"))
+        string.map_err(|_| ErrorReply::new("ERR The specified keys must contain string values"))
     };
     let [one, other] = [string(args[0])?, string(args[1])?].map(Option::unwrap_or_default);
     let mut only_length = false;
@@ -27,14 +27,14 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             () if options.flag("len") => only_length = true,
             () if options.flag("idx") => with_matches = true,
             () if options.flag("withmatchlen") => with_lengths = true,
-            () => least = saturating(options.value("minmatchlen").ok_or(Failure::SYNTAX)?)?,
+            () => least = saturating(options.value("minmatchlen").ok_or(ErrorReply::SYNTAX)?)?,
         }
     }
     if only_length && with_matches {
-        return Err(Failure::new("ERR If you want both the length and indexes, please just use IDX."));
+        return Err(ErrorReply::new("ERR If you want both the length and indexes, please just use IDX."));
     }
     if (one.len() + 1).saturating_mul(other.len() + 1) > LONGEST / 4 {
-        return Err(Failure::new(
+        return Err(ErrorReply::new(
             "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
         ));
     }

@@ -3,18 +3,18 @@
 mod area;
 
 use super::{keep_scores, zadd};
-use crate::protocol::{Args, Failure, Output, Result, ToReply, choice, float, is, saturating};
+use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, choice, float, is, saturating};
 use crate::store::Store;
 use crate::types::zset::SortedSet;
 use area::{Point, Shape};
 
 fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point> {
-    let parse = |text| float(text).ok_or(Failure::NOT_FLOAT);
+    let parse = |text| float(text).ok_or(ErrorReply::NOT_FLOAT);
     let [longitude, latitude] = [parse(longitude)?, parse(latitude)?];
     let point = Point([longitude, latitude]);
     if !point.is_on_map() {
         let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
-        return Err(Failure::from(text));
+        return Err(ErrorReply::from(text));
     }
     Ok(point)
 }
@@ -35,7 +35,7 @@ pub(crate) fn geoadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let (places, rest) = places.as_chunks::<3>();
     let has = |name| options[1..].iter().any(|option| is(option, name));
     if !rest.is_empty() || has("nx") && has("xx") {
-        return Err(Failure::SYNTAX);
+        return Err(ErrorReply::SYNTAX);
     }
     let scores = places.iter().map(|[longitude, latitude, _]| {
         parse_point(longitude, latitude).map(|point| point.score().to_string())
@@ -74,7 +74,7 @@ pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 /// Returns a unit of length in metres.
 fn unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
-    choice(arg, &units).ok_or(Failure::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
+    choice(arg, &units).ok_or(ErrorReply::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
 }
 
 /// Writes a distance with four decimal places.
@@ -88,7 +88,7 @@ pub(crate) fn geodist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let unit = match &args[3..] {
         [] => 1.0,
         [arg] => unit(arg)?,
-        _ => return Err(Failure::SYNTAX),
+        _ => return Err(ErrorReply::SYNTAX),
     };
     let set = store.part::<SortedSet>(args[0])?;
     match (point_of(set, args[1]), point_of(set, args[2])) {
@@ -185,14 +185,15 @@ impl<'a, 'b> Search<'a, 'b> {
     /// Parses the arguments after an option that sets the centre or the shape. Returns their number, or 0 for another option.
     fn parse_area(&mut self, option: &[u8], rest: &[&[u8]]) -> Result<usize> {
         let length = |text: &[u8], name: &str| {
-            float(text).ok_or_else(|| Failure::from(format!("ERR need numeric {name}")))
+            float(text).ok_or_else(|| ErrorReply::from(format!("ERR need numeric {name}")))
         };
         Ok(match (rest, self.shape) {
             ([member, ..], _) if is(option, "frommember") && (self.by_member || self.centre.is_none()) => {
                 // Nothing is found in a missing set, so any point will do there.
                 let point =
                     if self.set.is_some() { point_of(self.set, member) } else { Some(Point([0.0; 2])) };
-                self.centre = Some(point.ok_or(Failure::new("ERR could not decode requested zset member"))?);
+                self.centre =
+                    Some(point.ok_or(ErrorReply::new("ERR could not decode requested zset member"))?);
                 self.by_member = true;
                 1
             }
@@ -203,7 +204,7 @@ impl<'a, 'b> Search<'a, 'b> {
             ([radius, arg, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
                 let radius = length(radius, "radius")?;
                 if radius < 0.0 {
-                    return Err(Failure::new("ERR radius cannot be negative"));
+                    return Err(ErrorReply::new("ERR radius cannot be negative"));
                 }
                 self.unit = unit(arg)?;
                 self.shape = Some(Shape::Circle { radius: radius * self.unit });
@@ -212,7 +213,7 @@ impl<'a, 'b> Search<'a, 'b> {
             ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
                 let (width, height) = (length(width, "width")?, length(height, "height")?);
                 if width < 0.0 || height < 0.0 {
-                    return Err(Failure::new("ERR height or width cannot be negative"));
+                    return Err(ErrorReply::new("ERR height or width cannot be negative"));
                 }
                 self.unit = unit(arg)?;
                 self.shape = Some(Shape::Box { width: width * self.unit, height: height * self.unit });
@@ -233,10 +234,10 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "desc") => self.order = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
                 let count = Some(saturating(rest[0])?).filter(|count| *count > 0);
-                self.count = Some(count.ok_or(Failure::new("ERR COUNT must be > 0"))?);
+                self.count = Some(count.ok_or(ErrorReply::new("ERR COUNT must be > 0"))?);
                 return Ok(1);
             }
-            () => return Err(Failure::SYNTAX),
+            () => return Err(ErrorReply::SYNTAX),
         }
         Ok(0)
     }

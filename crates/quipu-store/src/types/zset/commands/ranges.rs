@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{keep_scores, owned, remove};
 use crate::protocol::{
-    Args, Failure, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
+    Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
 };
 use crate::store::Store;
 use crate::types::zset::SortedSet;
@@ -40,12 +40,12 @@ impl<'a> Ends<'a> {
         Ok(match by {
             By::Rank => Self::Ranks(integer(from)?, integer(until)?),
             By::Score => {
-                let parse = |text| score(text).ok_or(Failure::new("ERR min or max is not a float"));
+                let parse = |text| score(text).ok_or(ErrorReply::new("ERR min or max is not a float"));
                 Self::Scores(parse(from)?, parse(until)?)
             }
             By::Name => {
                 let parse =
-                    |text| name(text).ok_or(Failure::new("ERR min or max not valid string range item"));
+                    |text| name(text).ok_or(ErrorReply::new("ERR min or max not valid string range item"));
                 Self::Names(parse(from)?, parse(until)?)
             }
         })
@@ -123,16 +123,18 @@ impl<'a> Query<'a> {
                 () if form.is_none() && !is_reversed && options.flag("rev") => is_reversed = true,
                 () if form.is_none() && by == By::Rank && options.flag("bylex") => by = By::Name,
                 () if form.is_none() && by == By::Rank && options.flag("byscore") => by = By::Score,
-                () => return Err(Failure::SYNTAX),
+                () => return Err(ErrorReply::SYNTAX),
             }
         }
         if limit.1 != -1 && by == By::Rank {
-            return Err(Failure::new(
+            return Err(ErrorReply::new(
                 "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
             ));
         }
         if with_scores && by == By::Name {
-            return Err(Failure::new("ERR syntax error, WITHSCORES not supported in combination with BYLEX"));
+            return Err(ErrorReply::new(
+                "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
+            ));
         }
         let (from, until) =
             if is_reversed && by != By::Rank { (args[1], args[0]) } else { (args[0], args[1]) };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{keep_scores, owned};
 use crate::ordered;
 use crate::protocol::{
-    Args, Failure, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
+    Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
     write_entries,
 };
 use crate::store::Store;
@@ -37,7 +37,7 @@ impl<'a> Source<'a> {
             None => Ok(Self::None),
             Some((Some(Kind::Set), content)) => Ok(content.part().map_or(Self::None, Self::Set)),
             Some((Some(Kind::SortedSet), content)) => Ok(content.part().map_or(Self::None, Self::Sorted)),
-            Some(_) => Err(Failure::WRONG_TYPE),
+            Some(_) => Err(ErrorReply::WRONG_TYPE),
         }
     }
 
@@ -91,16 +91,16 @@ impl UnionOptions {
         while options.has_more() {
             if has_scores && let Some(weights) = options.values("weights", keys) {
                 let weight =
-                    |text: &&[u8]| float(text).ok_or(Failure::new("ERR weight value is not a float"));
+                    |text: &&[u8]| float(text).ok_or(ErrorReply::new("ERR weight value is not a float"));
                 parsed.weights = weights.iter().map(weight).collect::<Result<_>>()?;
             } else if has_scores && let Some(name) = options.value("aggregate") {
                 let functions = [("sum", sum as _), ("min", f64::min as _), ("max", f64::max as _)];
-                parsed.combine = choice(name, &functions).ok_or(Failure::SYNTAX)?;
+                parsed.combine = choice(name, &functions).ok_or(ErrorReply::SYNTAX)?;
             } else if purpose == Purpose::Reply && options.flag("withscores") {
                 parsed.with_scores = true;
             } else {
                 let limit =
-                    options.value("limit").filter(|_| purpose == Purpose::Count).ok_or(Failure::SYNTAX)?;
+                    options.value("limit").filter(|_| purpose == Purpose::Count).ok_or(ErrorReply::SYNTAX)?;
                 parsed.limit = at_least(0, limit, "ERR LIMIT can't be negative")?;
             }
         }
@@ -133,7 +133,7 @@ fn combine<'a>(
         return Err(format!("ERR at least 1 input key is needed for '{command}' command").into());
     }
     let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
-    let (keys, rest) = keys.ok_or(Failure::SYNTAX)?;
+    let (keys, rest) = keys.ok_or(ErrorReply::SYNTAX)?;
     let sources = keys.iter().map(|key| Source::of(store, key)).collect::<Result<Vec<_>>>()?;
     let options = UnionOptions::parse(rest, keys.len(), operation, purpose)?;
     let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
@@ -145,7 +145,7 @@ fn combine<'a>(
     let weighted = |(source, weight): (Source<'a>, f64)| {
         source.members().map(move |(member, score)| (member, number(score * weight)))
     };
-    let (first, others) = sources.split_first().ok_or(Failure::SYNTAX)?;
+    let (first, others) = sources.split_first().ok_or(ErrorReply::SYNTAX)?;
     match operation {
         Operation::Union => {
             for (member, score) in sources.iter().copied().flat_map(weighted) {

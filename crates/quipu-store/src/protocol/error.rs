@@ -4,16 +4,16 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// The result of a command, or of a part of one.
-pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
+pub(crate) type Result<T = (), E = ErrorReply> = std::result::Result<T, E>;
 
 /// The error reply of a command that was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure(Cow<'static, str>);
+pub(crate) struct ErrorReply(Cow<'static, str>);
 
 /// Maximum number of bytes of an unknown name, and of the arguments after it, that an error repeats.
 const REPEATED: usize = 128;
 
-impl Failure {
+impl ErrorReply {
     pub(crate) const WRONG_TYPE: Self =
         Self::new("WRONGTYPE Operation against a key holding the wrong kind of value");
     pub(crate) const NOT_INTEGER: Self = Self::new("ERR value is not an integer or out of range");
@@ -84,7 +84,7 @@ impl Failure {
     }
 }
 
-impl From<String> for Failure {
+impl From<String> for ErrorReply {
     fn from(text: String) -> Self {
         Self(Cow::Owned(text))
     }
@@ -95,7 +95,7 @@ fn printable(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n', '\0'], " ")
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for ErrorReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
