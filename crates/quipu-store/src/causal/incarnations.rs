@@ -15,7 +15,7 @@ use crate::ordered;
 /// Index of an incarnation in this store.
 pub(crate) type Incarnation = u16;
 
-/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an earlier [position](Incarnations::position).
+/// Maximum number of changes of an incarnation that a power cut can lose without a later change getting an earlier [position](History::position).
 const LOST: u64 = 1 << 24;
 
 /// Minimum time between two computations of what all members have seen, in milliseconds.
@@ -75,7 +75,7 @@ impl Author<'_> {
     }
 
     /// Returns true if the author had seen all known changes.
-    pub(crate) fn has_seen_all(&self, incarnations: &Incarnations) -> bool {
+    pub(crate) fn has_seen_all(&self, incarnations: &History) -> bool {
         (0..).zip(incarnations.all_known()).all(|(incarnation, known)| {
             incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
         })
@@ -88,7 +88,7 @@ impl Author<'_> {
 
 /// All known incarnations. For each one: its latest known change, and the changes of others that its latest frame had seen.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Incarnations {
+pub(crate) struct History {
     ids: Vec<ReplicaId>,
     #[serde(skip)]
     index: BTreeMap<ReplicaId, Incarnation>,
@@ -132,7 +132,7 @@ impl Settled {
     }
 }
 
-impl Incarnations {
+impl History {
     /// Creates the incarnations of a store that writes as `me`, which gets index 0.
     pub(crate) fn new(me: ReplicaId) -> Self {
         let mut incarnations = Self::default();
@@ -425,7 +425,7 @@ impl Sides {
     }
 }
 
-impl Incarnations {
+impl History {
     /// Adds what another store knows. Returns `None`, and changes nothing, if there would be too many incarnations.
     pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {

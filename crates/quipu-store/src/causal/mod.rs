@@ -8,5 +8,5 @@
 mod incarnations;
 mod times;
 
-pub(crate) use incarnations::{Author, Dot, Incarnation, Incarnations, Known, Settled, Sides};
+pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Settled, Sides};
 pub(crate) use times::{Times, interval};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::lazy_free::LARGE;
-use crate::causal::{Dot, Incarnations, Sides};
+use crate::causal::{Dot, History, Sides};
 
 /// Entries in numbered cells, each with the changes that wrote it. New hash tables depend on the argument `seed`.
 pub(crate) trait Container {
@@ -46,7 +46,7 @@ pub(crate) trait Container {
         Self: Sized;
 
     /// Adds the changes of another store, which has `other` under the same key.
-    fn merge(&mut self, other: &Self, sides: &Sides, incarnations: &Incarnations, seed: u64)
+    fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64)
     where
         Self: Sized;
 

@@ -16,7 +16,7 @@ use super::chunk::{Element, Elements, SimplePosition, Write, Writer, replace};
 use super::container::Container;
 use super::lazy_free::LARGE;
 use super::slab::Slab;
-use crate::causal::{Dot, Incarnations, Sides};
+use crate::causal::{Dot, History, Sides};
 
 #[derive(Clone)]
 pub(crate) enum Sequence<S: SimplePosition> {
@@ -334,7 +334,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
         self.end() >= LARGE / ENTRIES
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         *self = self.merged(other, sides);
     }
 

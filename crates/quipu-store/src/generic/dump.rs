@@ -30,7 +30,7 @@ const VERSION: u16 = 10;
 pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let mut bytes = Vec::new();
-    put_content(&mut bytes, content, None, &store.incarnations);
+    put_content(&mut bytes, content, None, &store.history);
     reply(out, seal_dump(bytes, VERSION))
 }
 

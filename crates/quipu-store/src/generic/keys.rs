@@ -92,7 +92,7 @@ pub fn scan_keys<'a>(
 
 /// `OBJECT ENCODING key`.
 pub(crate) fn object_encoding(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.get(args[0]).map(|content| content.encoding(&store.incarnations)))
+    reply(out, store.get(args[0]).map(|content| content.encoding(&store.history)))
 }
 
 pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -128,8 +128,8 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     };
     let Some(content) = store.get(key) else { return reply(out, Null) };
     let size = match content.visible_part() {
-        Some(part) => part.memory(&store.incarnations, samples),
-        None => content.text(&store.incarnations).map_or(0, |text| text.len()),
+        Some(part) => part.memory(&store.history, samples),
+        None => content.text(&store.history).map_or(0, |text| text.len()),
     };
     reply(out, ENTRY + key.len() + size)
 }
@@ -158,7 +158,7 @@ impl PortableKey {
         };
         let value = match part {
             Some(part) => PortableValue::Other(part),
-            None => PortableValue::String(content.visible(&store.incarnations).to_bytes()?.into_owned()),
+            None => PortableValue::String(content.visible(&store.history).to_bytes()?.into_owned()),
         };
         Some(Self { value, expiry: content.expiry() })
     }
@@ -182,7 +182,7 @@ fn write_part_to(store: &mut Store, key: &[u8], part: &AnyPart) {
     match part {
         AnyPart::Hash(fields) => {
             for (field, scalar) in fields.iter().filter(|(_, scalar)| scalar.is_alive()) {
-                let value = scalar.visible(&store.incarnations).to_bytes().unwrap_or_default();
+                let value = scalar.visible(&store.history).to_bytes().unwrap_or_default();
                 store.write_field(key, field, &value);
             }
         }
@@ -256,12 +256,10 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(content) = store.get(args[0]) else { return reply(out, Null) };
     let (kinds, values) = match content {
-        Content::Object(object) => {
-            (object.kinds().collect::<Vec<_>>(), object.candidates(&store.incarnations))
-        }
+        Content::Object(object) => (object.kinds().collect::<Vec<_>>(), object.candidates(&store.history)),
         _ => (
             content.kind().into_iter().collect(),
-            content.visible(&store.incarnations).to_bytes().into_iter().collect(),
+            content.visible(&store.history).to_bytes().into_iter().collect(),
         ),
     };
     let types: Vec<_> = kinds.into_iter().map(Kind::name).collect();

@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use super::expiries::NEVER;
 use super::object::{Object, ObjectSnapshot, PartsSnapshot, chunk_of};
-use crate::causal::{Incarnation, Incarnations};
+use crate::causal::{History, Incarnation};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
 use crate::number::{Number, parse_integer};
@@ -324,20 +324,20 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the string, as readers see it.
-    pub(crate) fn visible(self, incarnations: &Incarnations) -> Visible<'a> {
+    pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self {
             Self::Counter(partials) => {
                 Visible::Sum(Number::from(partials.iter().map(PackedSum::total).sum::<i64>()))
             }
             Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Visible::Nothing,
-            Self::Object(object) => object.visible(incarnations),
+            Self::Object(object) => object.visible(history),
         }
     }
 
     /// Returns the string, for readers of its length or of a part.
-    pub(crate) fn text(self, incarnations: &Incarnations) -> Option<Text<'a>> {
-        let changed = self.object().and_then(|object| object.scalar.changed_text(incarnations));
-        changed.or_else(|| self.visible(incarnations).to_bytes().map(Text::Whole))
+    pub(crate) fn text(self, history: &History) -> Option<Text<'a>> {
+        let changed = self.object().and_then(|object| object.scalar.changed_text(history));
+        changed.or_else(|| self.visible(history).to_bytes().map(Text::Whole))
     }
 
     /// Returns the object, if the content is one.
@@ -380,13 +380,9 @@ impl<'a> Content<'a> {
     }
 
     /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
-    pub(crate) fn parts_snapshot(
-        self,
-        cells: &Range<u32>,
-        incarnations: &Incarnations,
-    ) -> Option<PartsSnapshot<'a>> {
+    pub(crate) fn parts_snapshot(self, cells: &Range<u32>, history: &History) -> Option<PartsSnapshot<'a>> {
         let part = match self {
-            Self::Object(object) => return object.parts_snapshot(cells, incarnations),
+            Self::Object(object) => return object.parts_snapshot(cells, history),
             Self::Counter(_) | Self::Hash(_) | Self::Set(_) => return None,
             Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.snapshot(cells.clone())),
             Self::List(list) => AnySnapshot::List(list.snapshot(cells.clone())),
@@ -396,16 +392,16 @@ impl<'a> Content<'a> {
 
     /// The content without anything that depends on the site.
     #[cfg(test)]
-    pub(crate) fn dump(self, incarnations: &Incarnations) -> String {
-        self.to_object().dump(incarnations)
+    pub(crate) fn dump(self, history: &History) -> String {
+        self.to_object().dump(history)
     }
 
     /// Returns the representation that Redis would choose with its default settings.
-    pub(crate) fn encoding(self, incarnations: &Incarnations) -> &'static str {
+    pub(crate) fn encoding(self, history: &History) -> &'static str {
         if let Some(part) = self.visible_part() {
-            return part.encoding(incarnations);
+            return part.encoding(history);
         }
-        match self.text(incarnations).filter(|text| text.len() <= 44) {
+        match self.text(history).filter(|text| text.len() <= 44) {
             Some(text) if parse_integer(&text.get(0..text.len())).is_some() => "int",
             Some(_) => "embstr",
             None => "raw",

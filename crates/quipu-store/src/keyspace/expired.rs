@@ -14,7 +14,7 @@ use serde_bytes::Bytes;
 
 use super::expiries::NEVER;
 use super::object::{Env, Object};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::ordered;
 use crate::types::change::FreedIncrements;
 use crate::types::string::{Increments, Scalar};
@@ -48,8 +48,8 @@ impl Object {
     }
 
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
-    pub(crate) fn kept(&self, passed: u64, incarnations: &Incarnations) -> Vec<u64> {
-        let written = self.expiries.written(incarnations);
+    pub(crate) fn kept(&self, passed: u64, history: &History) -> Vec<u64> {
+        let written = self.expiries.written(history);
         self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
     }
 
@@ -58,14 +58,14 @@ impl Object {
     pub(crate) fn bounds_of_hidden(
         &self,
         until: u64,
-        incarnations: &Incarnations,
+        history: &History,
     ) -> (u64, BTreeMap<Incarnation, u64>) {
-        let written = self.expiries.written(incarnations);
+        let written = self.expiries.written(history);
         let bounds = RefCell::new(BTreeMap::new());
         self.has(&|dot| {
             if written.at(dot) >= until {
                 // Pending increments get numbers after the known ones.
-                let before = incarnations.known(dot.incarnation()).min(dot.number() - 1);
+                let before = history.known(dot.incarnation()).min(dot.number() - 1);
                 let mut bounds = bounds.borrow_mut();
                 bounds
                     .entry(dot.incarnation())
@@ -89,7 +89,7 @@ impl Object {
         if self.expiries.next(0) == NEVER {
             return;
         }
-        let until = self.expiries.last(self.expiries.written(env.incarnations).at(dot));
+        let until = self.expiries.last(self.expiries.written(env.history).at(dot));
         if until > self.hidden_until() {
             let scalar = std::mem::take(&mut self.scalar);
             let parts = std::mem::take(&mut self.parts);
@@ -107,7 +107,7 @@ impl Object {
         if self.expired.is_none() && self.expiries.next(0) == NEVER {
             return false;
         }
-        let mut until = self.expiries.last(self.expiries.latest(env.incarnations));
+        let mut until = self.expiries.last(self.expiries.latest(env.history));
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
@@ -115,7 +115,7 @@ impl Object {
             self.join(expired.content, env.seed);
         }
         while until > 0 {
-            let written = self.expiries.written(env.incarnations);
+            let written = self.expiries.written(env.history);
             let content = self.split_off(&|dot| written.at(dot) < until, env.seed);
             if self.has_value() {
                 self.expired = Some(Box::new(Expired { until, content }));
@@ -169,7 +169,7 @@ impl Object {
     /// Changes the string, or a field of the hash.
     pub(crate) fn change_scalar(&mut self, at: &Target<'_>, env: Env<'_>, change: impl FnOnce(&mut Scalar)) {
         let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, env.seed, change) };
-        let written = self.expiries.written(env.incarnations);
+        let written = self.expiries.written(env.history);
         let until = expired.until;
         let mut old = Scalar::default();
         expired.content.with_scalar(at, env.seed, |scalar| old = std::mem::take(scalar));
@@ -192,7 +192,7 @@ impl Object {
     /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
     pub(crate) fn change_parts(&mut self, env: Env<'_>, change: impl FnOnce(&mut Parts)) {
         let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
-        let written = self.expiries.written(env.incarnations);
+        let written = self.expiries.written(env.history);
         let until = expired.until;
         self.parts.join(std::mem::take(&mut expired.content.parts), env.seed);
         change(&mut self.parts);
@@ -204,7 +204,7 @@ impl Object {
         let mut parts = &mut self.parts;
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
-            if self.expiries.written(env.incarnations).at(author.dot) < expired.until {
+            if self.expiries.written(env.history).at(author.dot) < expired.until {
                 std::mem::swap(&mut parts, &mut others);
             }
             remove_members(others, members, author);
@@ -250,7 +250,7 @@ impl Object {
         for (field, (incarnation, last), total) in increments {
             let at = Target { key: Bytes::new(&[]), field: *field };
             if let Some(incarnation) =
-                env.incarnations.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
+                env.history.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
             {
                 self.with_scalar(&at, env.seed, |scalar| scalar.remove_increments(incarnation, *last, total));
             }

@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::ordered;
 
 /// An expiry that never comes.
@@ -39,7 +39,7 @@ pub(crate) struct Expiries(SmallVec<[Expiry; 1]>);
 pub(crate) struct WriteTimes<'a> {
     /// The marks, and their times.
     marks: SmallVec<[(Dot, u64); 2]>,
-    incarnations: &'a Incarnations,
+    history: &'a History,
 }
 
 impl WriteTimes<'_> {
@@ -47,7 +47,7 @@ impl WriteTimes<'_> {
     pub(crate) fn at(&self, dot: Dot) -> u64 {
         let is_before = |mark: Dot| mark.incarnation() == dot.incarnation() && mark.number() < dot.number();
         let marked = self.marks.iter().filter(|(mark, _)| is_before(*mark)).map(|(_, time)| *time);
-        marked.max().unwrap_or(0).max(self.incarnations.time(dot))
+        marked.max().unwrap_or(0).max(self.history.time(dot))
     }
 }
 
@@ -127,15 +127,15 @@ impl Expiries {
     }
 
     /// Returns the times of the values under the key.
-    pub(crate) fn written<'a>(&self, incarnations: &'a Incarnations) -> WriteTimes<'a> {
+    pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let marks = self.0.iter().filter(|expiry| expiry.is_mark());
-        WriteTimes { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), incarnations }
+        WriteTimes { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), history }
     }
 
     /// Returns a time after which no value under the key was written.
-    pub(crate) fn latest(&self, incarnations: &Incarnations) -> u64 {
+    pub(crate) fn latest(&self, history: &History) -> u64 {
         let marks = self.0.iter().filter(|expiry| expiry.is_mark()).map(|mark| mark.since);
-        marks.max().unwrap_or(0).max(incarnations.times.latest())
+        marks.max().unwrap_or(0).max(history.times.latest())
     }
 
     /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.

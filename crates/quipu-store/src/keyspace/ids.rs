@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::Keyspace;
 use super::content::Content;
 use super::object::Object;
-use crate::causal::{Dot, Incarnations};
+use crate::causal::{Dot, History};
 use crate::types::string::Visible;
 use crate::types::{Ids, Typed};
 
@@ -69,13 +69,13 @@ impl Object {
 
     /// Returns the string, as readers see it.
     #[inline]
-    pub(crate) fn visible(&self, incarnations: &Incarnations) -> Visible<'_> {
-        self.without_excluded(self.scalar.visible(incarnations))
+    pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
+        self.without_excluded(self.scalar.visible(history))
     }
 
     /// Returns all concurrent values of the string, each as readers see it if it is the latest. They see the first.
-    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Cow<'_, [u8]>> {
-        let visible = self.scalar.candidates(incarnations).into_iter();
+    pub(crate) fn candidates(&self, history: &History) -> Vec<Cow<'_, [u8]>> {
+        let visible = self.scalar.candidates(history).into_iter();
         visible.filter_map(|visible| self.without_excluded(visible).to_bytes()).collect()
     }
 

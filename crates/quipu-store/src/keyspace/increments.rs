@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::Keyspace;
 use super::content::{Content, Short};
 use super::object::Env;
-use crate::causal::{Author, Dot, Incarnations};
+use crate::causal::{Author, Dot, History};
 use crate::frame::{Increment, IncrementWriter};
 use crate::number::Number;
 use crate::ordered;
@@ -67,13 +67,13 @@ impl Keyspace {
     }
 
     /// Adds to any counter. The caller has checked that the value is a number and that the sum fits. Frames have the `format`.
-    pub(crate) fn increment(&mut self, key: &[u8], by: &Number, incarnations: &Incarnations, format: u8) {
+    pub(crate) fn increment(&mut self, key: &[u8], by: &Number, history: &History, format: u8) {
         let me = self.me;
         let cell = self.find_or_insert(key);
         let mut before = Number::ZERO;
         let mut total = by.clone();
         let mut was_pending = false;
-        let env = Env { incarnations, seed: self.seed };
+        let env = Env { history, seed: self.seed };
         self.change(cell, |object| {
             let dot = Dot::new(me, Dot::PENDING);
             object.begin(dot, env);
@@ -182,14 +182,14 @@ impl Keyspace {
         &mut self,
         increment: &Increment<'_>,
         author: &Author<'_>,
-        incarnations: &Incarnations,
+        history: &History,
     ) {
         if self.set_partial(increment, author.dot).is_some() {
             return;
         }
         let total = increment.total.into();
         let change = Change::Increment { at: Target::key(increment.key), total, by: increment.by() };
-        self.apply(&change, author, incarnations);
+        self.apply(&change, author, history);
     }
 
     /// Sets the sum of one writer of a counter that needs no object. Returns `None` if the general path is needed.

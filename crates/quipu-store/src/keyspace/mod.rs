@@ -24,7 +24,7 @@ use std::ops::Bound;
 
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::lazy_free::Garbage;
 use crate::collections::{Cells, Container, LazyFree, Table};
 use crate::database::{DATABASES, RESERVED, place_of};
@@ -265,7 +265,7 @@ impl Keyspace {
     }
 
     /// Applies a change.
-    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
+    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let cell = self.find(change.key()).unwrap_or_else(|| {
             let new = match change.part() {
                 Some(Kind::Hash) => self.contents.insert_part(Fields::default()),
@@ -276,10 +276,10 @@ impl Keyspace {
             };
             self.insert(change.key(), new)
         });
-        if self.apply_to_part(cell, change, author, incarnations).is_some() {
+        if self.apply_to_part(cell, change, author, history).is_some() {
             return;
         }
-        let env = Env { incarnations, seed: self.seed };
+        let env = Env { history, seed: self.seed };
         let now = self.now;
         let me = self.me;
         let mut has_leftovers = false;
@@ -288,14 +288,14 @@ impl Keyspace {
         self.change(cell, |object| {
             // Large parts of which the author had seen everything are freed later, and not entry by entry.
             let is_large = change.removes_key() && object.parts.iter().any(|part| part.is_large());
-            if is_large && author.has_seen_all(incarnations) {
+            if is_large && author.has_seen_all(history) {
                 object.parts.remove_large(&mut lazy_free);
             }
             let has_cells = object.all_parts().any(|part| part.end() > 1);
             is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
             if author.dot.incarnation() != me {
                 // Without times, no expiry hides only a part of a key.
-                let passed = if incarnations.times.latest() == 0 { 0 } else { object.passed(now) };
+                let passed = if history.times.latest() == 0 { 0 } else { object.passed(now) };
                 has_leftovers = object.has_leftovers(me, passed);
             }
         });
@@ -320,10 +320,10 @@ impl Keyspace {
         cell: u32,
         change: &Change<'_>,
         author: &Author<'_>,
-        incarnations: &Incarnations,
+        history: &History,
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
-        let cx = ApplyContext { author, incarnations, mark: 0, seed: self.seed };
+        let cx = ApplyContext { author, history, mark: 0, seed: self.seed };
         let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
             let fields = self.contents.part_mut::<Fields>(short)?;
             let was_visible = fields.is_visible();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::expired::Expired;
 use super::expiries::{Expiries, Expiry, NEVER};
-use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::Container;
 use crate::collections::block::OVERHEAD;
 use crate::types::change::{known_sums, own_sums};
@@ -39,7 +39,7 @@ pub(crate) struct Object {
 /// What a change of an object needs from its store.
 #[derive(Clone, Copy)]
 pub(crate) struct Env<'a> {
-    pub(crate) incarnations: &'a Incarnations,
+    pub(crate) history: &'a History,
     /// The seed of the hashes in new parts.
     pub(crate) seed: u64,
 }
@@ -158,15 +158,14 @@ impl Object {
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
-        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(incarnations))).collect();
+    pub(crate) fn dump(&self, history: &History) -> String {
+        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(history))).collect();
         let expiry =
-            |one: &Expiry| (incarnations.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
+            |one: &Expiry| (history.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
         let mut expiries: Vec<_> = self.expiries.iter().map(expiry).collect();
         expiries.sort_unstable();
-        let expired =
-            self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(incarnations)));
-        format!("{} {parts:?} {expiries:?} {expired:?}", self.scalar.dump(incarnations))
+        let expired = self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(history)));
+        format!("{} {parts:?} {expiries:?} {expired:?}", self.scalar.dump(history))
     }
 }
 
@@ -179,7 +178,7 @@ impl Object {
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, env);
-        self.apply_to_expiries(change, author, env.incarnations);
+        self.apply_to_expiries(change, author, env.history);
         self.tidy();
         if change.is_of_expiries() || self.expired.is_some() && !self.has_value() {
             is_moved |= self.arrange(env);
@@ -210,9 +209,9 @@ impl Object {
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
                 let mark = self.expiries.mark_of(author.dot.incarnation());
-                self.change_scalar(at, env, |scalar| scalar.apply(change, author, env.incarnations, mark));
+                self.change_scalar(at, env, |scalar| scalar.apply(change, author, env.history, mark));
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
-                    let sums = known_sums(seen, env.incarnations);
+                    let sums = known_sums(seen, env.history);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
@@ -244,16 +243,16 @@ impl Object {
                     self.change_scalar_dyn(&Target::key(&[]), env, &increment);
                 }
 
-                let written = self.expiries.written(env.incarnations);
+                let written = self.expiries.written(env.history);
                 let until = self.hidden_until();
                 let is_old = |dot: Dot| written.at(dot) < until;
                 let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
-                let Env { incarnations, seed } = env;
-                self.parts.apply(older, change, &ApplyContext { author, incarnations, mark, seed });
+                let Env { history, seed } = env;
+                self.parts.apply(older, change, &ApplyContext { author, history, mark, seed });
             }
             Change::Patch { key, base, time, from, bytes, seen } => {
-                let sums = known_sums(seen, env.incarnations);
-                let base = base.dot(author.dot, env.incarnations);
+                let sums = known_sums(seen, env.history);
+                let base = base.dot(author.dot, env.history);
                 let patch = (usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]);
                 let own = own_sums(&sums);
                 self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
@@ -263,22 +262,21 @@ impl Object {
             }
             Change::Bit { key, at, digit } => {
                 self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
-                    scalar.set_bit(author, *at, *digit, env.incarnations.settled());
+                    scalar.set_bit(author, *at, *digit, env.history.settled());
                 });
             }
             Change::Value { key, of: (incarnation, number), value } => {
-                if let Some(incarnation) = env.incarnations.find(*incarnation) {
+                if let Some(incarnation) = env.history.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
                     self.change_scalar_dyn(&Target::key(key), env, &|scalar| scalar.state(dot, value));
                 }
             }
             Change::Free { from, until, marks, increments, .. } => {
                 let is_marked = |dot: Dot| {
-                    let (incarnation, number) = env.incarnations.wire_id(dot);
+                    let (incarnation, number) = env.history.wire_id(dot);
                     marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
                 };
-                let is_old =
-                    |dot: Dot| (*from..*until).contains(&env.incarnations.time(dot)) && !is_marked(dot);
+                let is_old = |dot: Dot| (*from..*until).contains(&env.history.time(dot)) && !is_marked(dot);
                 self.free(&is_old, author, increments, env);
             }
             _ => {}
@@ -290,19 +288,19 @@ impl Object {
         self.change_scalar(at, env, change);
     }
 
-    fn apply_to_expiries(&mut self, change: &Change<'_>, author: &Author<'_>, incarnations: &Incarnations) {
+    fn apply_to_expiries(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let dot = author.dot;
         match change {
             // A concurrent expiry is for another value.
             Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
-                let since = if incarnations.time(dot) == 0 { 0 } else { clock(*time) };
+                let since = if history.time(dot) == 0 { 0 } else { clock(*time) };
                 self.expiries.clear(author, &[]);
                 self.expiries.add(Expiry { dot, since, until: NEVER });
             }
             Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
             Change::Expire { expiry, .. } => {
                 self.expiries.clear(author, &[]);
-                self.expiries.add(Expiry { dot, since: incarnations.time(dot), until: *expiry });
+                self.expiries.add(Expiry { dot, since: history.time(dot), until: *expiry });
             }
             Change::Expiry { since, until, keeps, .. } => {
                 self.expiries.clear(author, keeps);
@@ -355,15 +353,11 @@ impl Object {
     }
 
     /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
-    pub(crate) fn parts_snapshot(
-        &self,
-        cells: &Range<u32>,
-        incarnations: &Incarnations,
-    ) -> Option<PartsSnapshot<'_>> {
+    pub(crate) fn parts_snapshot(&self, cells: &Range<u32>, history: &History) -> Option<PartsSnapshot<'_>> {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Hll);
         let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
-        let follows = |one: &Expiry| one.since == self.default_since(one.dot, incarnations);
+        let follows = |one: &Expiry| one.since == self.default_since(one.dot, history);
         let sinces = if is_first && !self.expiries.iter().all(follows) {
             self.expiries.iter().map(|one| one.since).collect()
         } else {
@@ -396,7 +390,7 @@ impl Object {
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
         for (at, (dot, until)) in expiries.into_iter().enumerate() {
             let dot = name(dot);
-            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, env.incarnations));
+            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, env.history));
             self.expiries.add(Expiry { dot, since, until });
         }
         let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
@@ -437,7 +431,7 @@ impl Object {
             }
         }
         self.scalar = self.scalar.merged(&other.scalar, sides);
-        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (env.incarnations, env.seed));
+        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (env.history, env.seed));
         let ours = std::mem::take(&mut self.expiries);
         let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
         for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
@@ -448,8 +442,8 @@ impl Object {
     }
 
     /// Returns the time at which an expiry began, unless a snapshot says that: the time of the write that set it.
-    fn default_since(&self, dot: Dot, incarnations: &Incarnations) -> u64 {
-        let rounded = incarnations.time(dot);
+    fn default_since(&self, dot: Dot, history: &History) -> u64 {
+        let rounded = history.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
     }
 }

@@ -3,16 +3,11 @@
 use quipu_rdb::{mark, put_number, put_text};
 
 use super::content::Content;
-use crate::causal::Incarnations;
+use crate::causal::History;
 use crate::types::{Fields, HllShares, Kind, List, Members, SortedSet, Stream};
 
 /// Adds the mark of a type, the key if a file needs it there, and the content as readers see it.
-pub(crate) fn put_content(
-    bytes: &mut Vec<u8>,
-    content: Content<'_>,
-    key: Option<&[u8]>,
-    incarnations: &Incarnations,
-) {
+pub(crate) fn put_content(bytes: &mut Vec<u8>, content: Content<'_>, key: Option<&[u8]>, history: &History) {
     let begin = bytes.len();
     bytes.push(mark::STRING);
     if let Some(key) = key {
@@ -20,7 +15,7 @@ pub(crate) fn put_content(
     }
     match content.kind() {
         None | Some(Kind::String) => {
-            put_text(bytes, &content.visible(incarnations).to_bytes().unwrap_or_default());
+            put_text(bytes, &content.visible(history).to_bytes().unwrap_or_default());
         }
         Some(Kind::List) => {
             let list = content.part::<List>().into_iter().flat_map(|list| list.range(0..usize::MAX));
@@ -33,7 +28,7 @@ pub(crate) fn put_content(
             put_texts(bytes, &set.collect::<Vec<_>>());
         }
         Some(Kind::Hash) => {
-            let hash = content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(incarnations));
+            let hash = content.part::<Fields>().into_iter().flat_map(|fields| fields.pairs(history));
             let pairs: Vec<_> = hash.collect();
             bytes[begin] = mark::HASH;
             put_number(bytes, pairs.len() as u64);

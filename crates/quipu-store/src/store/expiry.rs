@@ -3,7 +3,7 @@
 //! A site writes to an expired key before all sites know that it has expired. It first marks the key, so that every site
 //! can tell the new values from the old ones. Nobody removes these before no site can have prolonged them.
 
-use crate::causal::Incarnations;
+use crate::causal::History;
 use crate::keyspace::{Expiry, Keyspace, Object};
 
 /// Keys that a call of [`ExpirySweep::find`] examines in vain at most, for each one that it may remove. A site that returns after a
@@ -57,15 +57,10 @@ impl ExpirySweep {
 
 /// Returns the expiries that stay if the hidden values are removed that were written since a time. Returns `None` if nothing
 /// can be removed yet.
-pub(super) fn kept_expiries(
-    object: &Object,
-    incarnations: &Incarnations,
-    since: u64,
-    until: u64,
-) -> Option<Vec<u64>> {
-    let written = object.expiries.written(incarnations);
+pub(super) fn kept_expiries(object: &Object, history: &History, since: u64, until: u64) -> Option<Vec<u64>> {
+    let written = object.expiries.written(history);
     let passed = object.passed(until);
-    let is_new = |dot| incarnations.time(dot) >= since;
+    let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
     let goes = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
     let finds = object.expiries.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-use crate::causal::Incarnations;
+use crate::causal::History;
 
 /// Maximum number of moves that the order of claims can tell apart.
 pub(super) const EPOCHS: u64 = (1 << 13) - 1;
@@ -113,21 +113,15 @@ impl Fences {
     }
 
     /// Returns the first token of a new series of `me`, unless the present one is certainly above all others.
-    pub(super) fn next_series(
-        &mut self,
-        incarnations: &Incarnations,
-        me: ReplicaId,
-        now: u64,
-    ) -> Option<u64> {
+    pub(super) fn next_series(&mut self, history: &History, me: ReplicaId, now: u64) -> Option<u64> {
         if self.doubt == Doubt::None {
             return None;
         }
         let doubt = std::mem::replace(&mut self.doubt, Doubt::None);
         self.is_restored = false;
 
-        let latest = |incarnation: &ReplicaId| {
-            self.token(*incarnation, incarnations.known(incarnations.find(*incarnation)?))
-        };
+        let latest =
+            |incarnation: &ReplicaId| self.token(*incarnation, history.known(history.find(*incarnation)?));
         let highest = self.series.keys().filter_map(latest).max().unwrap_or(0);
         let epoch = self.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
         if doubt == Doubt::Moved && latest(&me) == Some(highest) && highest > epoch {

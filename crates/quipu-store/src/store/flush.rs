@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use quipu_crdt::ReplicaId;
 
-use crate::causal::Incarnations;
+use crate::causal::History;
 use crate::frame::{Frame, Header, Parsed};
 use crate::ordered;
 use crate::types::Change;
@@ -131,50 +131,50 @@ impl Recent {
     }
 
     /// Forgets what a flush has removed: the changes up to these numbers, by incarnation.
-    pub(super) fn remove(&mut self, seen: &[u64], incarnations: &Incarnations) {
+    pub(super) fn remove(&mut self, seen: &[u64], history: &History) {
         self.removed.resize(self.removed.len().max(seen.len()), 0);
         for (removed, seen) in self.removed.iter_mut().zip(seen) {
             *removed = (*removed).max(*seen);
         }
         self.frames.retain(|frame| {
-            let incarnation = incarnations.find(frame.incarnation).map_or(usize::MAX, usize::from);
+            let incarnation = history.find(frame.incarnation).map_or(usize::MAX, usize::from);
             self.removed.get(incarnation).is_none_or(|removed| frame.last > *removed)
         });
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
     /// Returns true if the frames contain all known changes that the author of a flush had not seen, unless they are removed.
-    pub(super) fn has_unseen(&self, flush: &Header, incarnations: &Incarnations) -> bool {
-        let Some(mut numbers) = seen_at(incarnations, flush) else { return false };
+    pub(super) fn has_unseen(&self, flush: &Header, history: &History) -> bool {
+        let Some(mut numbers) = seen_at(history, flush) else { return false };
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {
             *number = (*number).max(*removed);
         }
         for frame in &self.frames {
-            if let Some(incarnation) = incarnations.find(frame.incarnation)
+            if let Some(incarnation) = history.find(frame.incarnation)
                 && let number = &mut numbers[usize::from(incarnation)]
                 && frame.first <= *number + 1
             {
                 *number = (*number).max(frame.last);
             }
         }
-        numbers.iter().zip(incarnations.all_known()).all(|(number, known)| number >= known)
+        numbers.iter().zip(history.all_known()).all(|(number, known)| number >= known)
     }
 }
 
 /// Returns the changes that an author had seen when it made the frame with this header, by incarnation.
-pub(super) fn seen_at(incarnations: &Incarnations, header: &Header) -> Option<Vec<u64>> {
-    let author = incarnations.find(header.incarnation)?;
-    let mut seen = incarnations.seen_by(author).to_vec();
-    add_seen(&mut seen, incarnations, header);
-    seen[usize::from(author)] = incarnations.known(author);
+pub(super) fn seen_at(history: &History, header: &Header) -> Option<Vec<u64>> {
+    let author = history.find(header.incarnation)?;
+    let mut seen = history.seen_by(author).to_vec();
+    add_seen(&mut seen, history, header);
+    seen[usize::from(author)] = history.known(author);
     Some(seen)
 }
 
 /// Updates the changes that an author had seen, by incarnation, with those that a header names.
-pub(super) fn add_seen(seen: &mut Vec<u64>, incarnations: &Incarnations, header: &Header) {
-    seen.resize(incarnations.all_known().len(), 0);
+pub(super) fn add_seen(seen: &mut Vec<u64>, history: &History, header: &Header) {
+    seen.resize(history.all_known().len(), 0);
     for (id, number) in &header.seen {
-        if let Some(incarnation) = incarnations.find(*id) {
+        if let Some(incarnation) = history.find(*id) {
             seen[usize::from(incarnation)] = *number;
         }
     }

@@ -289,7 +289,7 @@ impl Store {
         let Some(epoch) = home.map(|(_, home)| home.epoch) else { return 0 };
         let me = self.id();
         if self.format >= SERIES
-            && let Some(token) = self.homes.fences.next_series(&self.incarnations, me, self.now)
+            && let Some(token) = self.homes.fences.next_series(&self.history, me, self.now)
         {
             let from = self.last_number() + 1;
             self.decide(&Change::Series { incarnation: me, from, token });
@@ -300,8 +300,8 @@ impl Store {
     /// Returns the token of the string under a key, if a home has decided it. Later decisions have higher tokens.
     pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
-        let token = self.homes.fences.token(self.incarnations.id(dot.incarnation()), dot.number());
-        Some(token.unwrap_or_else(|| old_token(epoch, self.incarnations.position(dot, self.me))))
+        let token = self.homes.fences.token(self.history.id(dot.incarnation()), dot.number());
+        Some(token.unwrap_or_else(|| old_token(epoch, self.history.position(dot, self.me))))
     }
 
     /// Returns true if the home has decided the string under a key: it may be a lock.
@@ -310,6 +310,6 @@ impl Store {
     }
 
     fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key).and_then(Content::object)?.scalar.claim(&self.incarnations)
+        self.get(key).and_then(Content::object)?.scalar.claim(&self.history)
     }
 }

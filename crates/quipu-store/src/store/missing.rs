@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use crate::causal::{Dot, Incarnations};
+use crate::causal::{Dot, History};
 use crate::keyspace::{Keyspace, Object};
 use crate::types::string::Scalar;
 
@@ -28,11 +28,11 @@ impl MissingValues {
     }
 
     /// Returns the keys that still lack a value, each with the site that wrote it, and forgets the others.
-    pub(super) fn list(&mut self, keys: &Keyspace, incarnations: &Incarnations) -> Vec<(Vec<u8>, NodeName)> {
+    pub(super) fn list(&mut self, keys: &Keyspace, history: &History) -> Vec<(Vec<u8>, NodeName)> {
         let mut found = Vec::new();
         self.0.retain(|key| {
             let dot = first_missing(keys, key);
-            found.extend(dot.map(|dot| (key.clone(), incarnations.id(dot.incarnation()).node)));
+            found.extend(dot.map(|dot| (key.clone(), history.id(dot.incarnation()).node)));
             dot.is_some()
         });
         found
@@ -40,9 +40,9 @@ impl MissingValues {
 }
 
 /// Returns the values of a key that no frame has, each with the change that made it.
-pub(super) fn patched(keys: &Keyspace, incarnations: &Incarnations, key: &[u8]) -> Vec<Patched> {
+pub(super) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
     let patched = strings_of(keys, key).flat_map(Scalar::patched);
-    patched.map(|(dot, value)| (incarnations.wire_id(dot), value.to_vec())).collect()
+    patched.map(|(dot, value)| (history.wire_id(dot), value.to_vec())).collect()
 }
 
 /// Returns the string under a key, and the one that an expiry hides.

@@ -39,7 +39,7 @@ use std::borrow::Cow;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector};
 
-use crate::causal::{Dot, Incarnation, Incarnations, interval};
+use crate::causal::{Dot, History, Incarnation, interval};
 use crate::database::{Database, Databases, RESERVED, key_at};
 use crate::format::{OLDEST, SEVERAL_DATABASES, TIMED};
 use crate::keyspace::{Content, Keyspace, NEVER};
@@ -110,7 +110,7 @@ pub struct Store {
     pub scripts: Scripts,
     /// The replay of a Redis's commands.
     pub replay: Replay,
-    pub(crate) incarnations: Incarnations,
+    pub(crate) history: History,
     pub(crate) rng: fastrand::Rng,
     databases: Databases,
     sweep: ExpirySweep,
@@ -177,7 +177,7 @@ impl Store {
             directories: Directories::new(me.incarnation),
             scripts: Scripts::default(),
             replay: Replay::default(),
-            incarnations: Incarnations::new(me),
+            history: History::new(me),
             rng: fastrand::Rng::with_seed(seed),
             databases: Databases::default(),
             sweep: ExpirySweep::default(),
@@ -215,7 +215,7 @@ impl Store {
         self.tracking = std::mem::take(&mut old.tracking);
         self.tracking.note_all();
         for (key, _) in self.missing() {
-            self.supply(&key, patched(&old.keys, &old.incarnations, &key));
+            self.supply(&key, patched(&old.keys, &old.history, &key));
         }
         self.recent.take_place_of(&old.recent);
         let (policy, samples) = old.eviction.policy();
@@ -312,7 +312,7 @@ impl Store {
     /// Begins the interval of the current time, if changes have times.
     fn note_time(&mut self) {
         if self.format >= TIMED {
-            self.incarnations.times.note(self.me, self.last_number() + 1, self.now);
+            self.history.times.note(self.me, self.last_number() + 1, self.now);
         }
     }
 
@@ -323,19 +323,19 @@ impl Store {
 
     /// Returns the id that this store writes as.
     pub fn id(&self) -> ReplicaId {
-        self.incarnations.id(self.me)
+        self.history.id(self.me)
     }
 
     /// Returns the version vector of all changes that this store knows.
     pub fn version(&self) -> VersionVector {
-        self.incarnations.version()
+        self.history.version()
     }
 
     /// Returns the latest changes that no other known change had seen. Frames are applied in causal order, so a store
     /// that knows these changes knows the whole [version](Store::version). There are few of them, however often the
     /// sites were restarted.
     pub fn frontier(&self) -> VersionVector {
-        self.incarnations.frontier()
+        self.history.frontier()
     }
 
     /// Returns the index of the incarnation that this store writes as.
@@ -345,7 +345,7 @@ impl Store {
 
     /// Returns the number of this incarnation's latest change.
     pub(crate) fn last_number(&self) -> u64 {
-        self.incarnations.known(self.me)
+        self.history.known(self.me)
     }
 
     /// Returns true if the store knows all changes of `version`.
@@ -355,13 +355,13 @@ impl Store {
 
     /// Returns true if the store knows a change.
     pub fn knows_change(&self, change: (ReplicaId, u64)) -> bool {
-        self.incarnations.knows(change)
+        self.history.knows(change)
     }
 
     /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
     pub fn latest_write(&self) -> u64 {
-        let incarnations = (0..).zip(self.incarnations.all_known()).filter(|(_, known)| **known > 0);
-        incarnations.map(|(incarnation, _)| self.incarnations.clock(incarnation)).max().unwrap_or(0)
+        let known = (0..).zip(self.history.all_known()).filter(|(_, known)| **known > 0);
+        known.map(|(incarnation, _)| self.history.clock(incarnation)).max().unwrap_or(0)
     }
 
     /// Returns how often one change has removed everything. Keys then have other positions in a
@@ -372,33 +372,33 @@ impl Store {
 
     /// Says which other members there are. What all of them had seen needs less memory.
     pub fn settle(&mut self, others: &[NodeName]) {
-        self.incarnations.settle(self.me, others, self.now);
+        self.history.settle(self.me, others, self.now);
     }
 
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters grow. Every member must have
     /// all changes of `known_by_all`, and this store must have had everything that the members had by then.
     pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
-        self.known_by_all = self.incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
+        self.known_by_all = self.history.ids().iter().map(|id| known_by_all.of(*id)).collect();
     }
 
     /// Forgets some ids whose time is over. All `others`, the members, must have the changes of `known_by_all`, and this store
     /// everything that they had by then. While a site can return that was forgotten, it must have said itself what it has seen.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
-        let incarnations = &self.incarnations;
-        let others_may_return = incarnations.others_may_return(self.me, others, self.now);
-        let known: Vec<u64> = incarnations.ids().iter().map(|id| known_by_all.of(*id)).collect();
+        let history = &self.history;
+        let others_may_return = history.others_may_return(self.me, others, self.now);
+        let known: Vec<u64> = history.ids().iter().map(|id| known_by_all.of(*id)).collect();
         let is_known =
             |dot: Dot| known.get(usize::from(dot.incarnation())).is_some_and(|known| dot.number() <= *known);
         let is_over = |dot: Dot| {
-            incarnations.time(dot).saturating_add(self.id_time) <= self.now
-                && (!others_may_return && is_known(dot) || incarnations.settled().has(dot))
+            history.time(dot).saturating_add(self.id_time) <= self.now
+                && (!others_may_return && is_known(dot) || history.settled().has(dot))
         };
         self.keys.forget_ids(self.id_time, &is_over);
     }
 
     /// Returns the number of starts of all sites that this store knows.
     pub fn starts(&self) -> usize {
-        self.incarnations.ids().len()
+        self.history.ids().len()
     }
 
     /// Returns a warning for the operator if the number of starts is high.
@@ -421,7 +421,7 @@ impl Store {
 
     /// Returns the reader for the sums of other incarnations.
     pub(crate) fn sums(&self) -> SumReader<'_> {
-        SumReader::new(&self.incarnations, self.me, &self.known_by_all)
+        SumReader::new(&self.history, self.me, &self.known_by_all)
     }
 }
 
@@ -498,7 +498,7 @@ impl Store {
     /// Returns the string under a key. Fails if readers see another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
         let content = self.of_kind(key, Kind::String)?;
-        Ok(content.and_then(|content| match content.visible(&self.incarnations) {
+        Ok(content.and_then(|content| match content.visible(&self.history) {
             Visible::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
             Visible::Text(bytes) => Some(Cow::Owned(bytes)),
             other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),
@@ -507,13 +507,13 @@ impl Store {
 
     /// Returns a field of a hash. Fails if readers see another type.
     pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Visible<'_>>> {
-        let visible = self.part::<Fields>(key)?.map(|fields| fields.visible(field, &self.incarnations));
+        let visible = self.part::<Fields>(key)?.map(|fields| fields.visible(field, &self.history));
         Ok(visible.filter(|visible| *visible != Visible::Nothing))
     }
 
     /// Returns true if Redis would keep the value of a key in one allocation.
     pub(crate) fn has_small_encoding(&self, key: &[u8]) -> bool {
-        let encoding = self.get(key).map(|content| content.encoding(&self.incarnations));
+        let encoding = self.get(key).map(|content| content.encoding(&self.history));
         !matches!(encoding, None | Some("hashtable" | "skiplist"))
     }
 
@@ -550,7 +550,7 @@ impl Store {
         let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
         let name = |dot: Dot| {
             let number = std::num::NonZeroU64::new(dot.number())?;
-            Some(quipu_crdt::Dot::new(self.incarnations.id(dot.incarnation()), number))
+            Some(quipu_crdt::Dot::new(self.history.id(dot.incarnation()), number))
         };
         dots.into_iter().filter_map(name).collect()
     }
@@ -569,7 +569,7 @@ impl Store {
     /// Returns all fields of the reserved key with their values.
     pub fn reserved_pairs(&self) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let fields = self.part::<Fields>(RESERVED).ok().flatten();
-        fields.into_iter().flat_map(|fields| fields.pairs(&self.incarnations))
+        fields.into_iter().flat_map(|fields| fields.pairs(&self.history))
     }
 
     /// Returns the libraries of functions.
@@ -606,7 +606,7 @@ impl Store {
     #[cfg(test)]
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
         let keys = self.keys.iter();
-        keys.map(|(name, content)| (name.to_vec(), content.dump(&self.incarnations))).collect()
+        keys.map(|(name, content)| (name.to_vec(), content.dump(&self.history))).collect()
     }
 }
 

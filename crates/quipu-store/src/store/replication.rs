@@ -48,8 +48,8 @@ impl Store {
             self.number_increments(cell, &before);
         }
         let dot = self.append(change);
-        let author = Author { dot, seen: self.incarnations.all_known() };
-        self.keys.apply(change, &author, &self.incarnations);
+        let author = Author { dot, seen: self.history.all_known() };
+        self.keys.apply(change, &author, &self.history);
         if change.key() == RESERVED {
             self.read_reserved();
         }
@@ -84,7 +84,7 @@ impl Store {
     pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
         debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
         let number = self.last_number() + 1;
-        self.incarnations.set_known(self.me, number);
+        self.history.set_known(self.me, number);
         self.outbox.append(change);
         Dot::new(self.me, number)
     }
@@ -103,10 +103,10 @@ impl Store {
         if count == 0 {
             return;
         }
-        self.incarnations.set_known(me, known + increments);
+        self.history.set_known(me, known + increments);
         let first = known + increments + 1 - count;
-        let seen = self.incarnations.newer_than_seen_by(me);
-        self.incarnations.note_frame(me, first, &seen);
+        let seen = self.history.newer_than_seen_by(me);
+        self.history.note_frame(me, first, &seen);
         let header = Header {
             version: self.format,
             incarnation: self.id(),
@@ -123,7 +123,7 @@ impl Store {
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {
         if let Some(save) = &mut self.save {
-            save.before_change(key, &self.keys, &self.incarnations);
+            save.before_change(key, &self.keys, &self.history);
         }
     }
 
@@ -174,41 +174,41 @@ impl Store {
     pub fn receive(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let parsed = Parsed::parse(frame)?;
         let header = &parsed.header;
-        if !self.incarnations.has_room_for(&[header.incarnation]) {
+        if !self.history.has_room_for(&[header.incarnation]) {
             return Err(FrameError::Malformed { at: 0 });
         }
-        let incarnation = self.incarnations.index_of(header.incarnation);
-        if header.last() <= self.incarnations.known(incarnation) {
+        let incarnation = self.history.index_of(header.incarnation);
+        if header.last() <= self.history.known(incarnation) {
             return Ok(Receipt::Known);
         }
-        let has_arrived = header.seen.iter().all(|change| self.incarnations.knows(*change));
-        if header.first != self.incarnations.known(incarnation) + 1 || !has_arrived {
+        let has_arrived = header.seen.iter().all(|change| self.history.knows(*change));
+        if header.first != self.history.known(incarnation) + 1 || !has_arrived {
             return Ok(Receipt::Early);
         }
         self.seal();
-        if header.time > self.now && self.incarnations.are_of_one_site(incarnation, self.me) {
+        if header.time > self.now && self.history.are_of_one_site(incarnation, self.me) {
             // An earlier incarnation of this site has told others that it hides what expired until then.
             self.set_time(header.time.saturating_add(self.lag));
         }
 
-        if parsed.changes.contains(&Change::Flush) && !self.recent.has_unseen(header, &self.incarnations) {
+        if parsed.changes.contains(&Change::Flush) && !self.recent.has_unseen(header, &self.history) {
             return Ok(Receipt::Forgotten);
         }
         // The author knows that all sites can read this format.
         self.write_format(header.version);
-        self.incarnations.note_frame(incarnation, header.first, &header.seen);
+        self.history.note_frame(incarnation, header.first, &header.seen);
         if header.version >= TIMED {
-            self.incarnations.times.note(incarnation, header.first, header.time);
+            self.history.times.note(incarnation, header.first, header.time);
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIMES) < self.now;
             if is_late && parsed.changes.iter().any(Change::is_of_expiries) {
-                self.incarnations.backdate_seen(incarnation, header.time);
+                self.history.backdate_seen(incarnation, header.time);
             }
         }
         let frame = Frame::of(header, frame.to_vec());
-        let seen = self.incarnations.seen_by(incarnation).to_vec();
+        let seen = self.history.seen_by(incarnation).to_vec();
         self.apply(parsed, incarnation, &seen, false);
-        self.incarnations.set_known(incarnation, frame.last);
+        self.history.set_known(incarnation, frame.last);
         self.recent.add(frame);
         Ok(Receipt::Applied)
     }
@@ -218,8 +218,8 @@ impl Store {
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
         for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
-            let incarnation = self.incarnations.index_of(id);
-            self.incarnations.set_known(incarnation, self.incarnations.known(incarnation).max(number));
+            let incarnation = self.history.index_of(id);
+            self.history.set_known(incarnation, self.history.known(incarnation).max(number));
         }
         self.receive(frame)
     }
@@ -239,7 +239,7 @@ impl Store {
                 let author = Author { dot: Dot::new(incarnation, number), seen };
                 let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
                 let before = removes.then(|| self.keys.len());
-                self.keys.apply(change, &author, &self.incarnations);
+                self.keys.apply(change, &author, &self.history);
                 self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
                 if change.key() == RESERVED {
                     self.read_reserved();
@@ -259,7 +259,7 @@ impl Store {
                 self.replay.track_increment(increment.key, || increment.by());
                 self.keys.expect_cell(index);
                 let author = Author { dot: Dot::new(incarnation, number), seen };
-                self.keys.apply_increment(&increment, &author, &self.incarnations);
+                self.keys.apply_increment(&increment, &author, &self.history);
                 self.note_received(increment.key);
                 number += 1;
             }
@@ -285,7 +285,7 @@ impl Store {
             // Pending increments disappear with their counters, and need no number.
             self.append(&Change::Flush);
             self.remove_all();
-            self.recent.remove(self.incarnations.all_known(), &self.incarnations);
+            self.recent.remove(self.history.all_known(), &self.history);
             for (key, since, until) in passed {
                 self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
             }
@@ -307,9 +307,9 @@ impl Store {
 
     /// Returns true for a frame whose changes the author of a flush had not seen.
     pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
-        let seen = header(flush).ok().and_then(|(header, _)| seen_at(&self.incarnations, &header));
+        let seen = header(flush).ok().and_then(|(header, _)| seen_at(&self.history, &header));
         move |frame| {
-            let incarnation = self.incarnations.find(frame.incarnation).map(usize::from);
+            let incarnation = self.history.find(frame.incarnation).map(usize::from);
             incarnation.zip(seen.as_ref()).is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
         }
     }
@@ -332,12 +332,12 @@ impl Store {
     /// author had not `seen`.
     fn flush_seen(&mut self, incarnation: Incarnation, number: u64, seen: &[u64]) {
         let mut seen = seen.to_vec();
-        seen.resize(self.incarnations.all_known().len(), 0);
+        seen.resize(self.history.all_known().len(), 0);
         seen[usize::from(incarnation)] = number;
-        self.recent.remove(&seen, &self.incarnations);
+        self.recent.remove(&seen, &self.history);
         // What the remembered patches were made on is removed, so their values are carried over.
         let keys = self.recent.patched_keys().into_iter();
-        let values: Vec<_> = keys.map(|key| (patched(&self.keys, &self.incarnations, &key), key)).collect();
+        let values: Vec<_> = keys.map(|key| (patched(&self.keys, &self.history, &key), key)).collect();
         self.remove_all();
         self.apply_again();
         for (values, key) in values {
@@ -349,27 +349,27 @@ impl Store {
     /// it has no effect.
     fn apply_again(&mut self) {
         let recent = std::mem::take(&mut self.recent);
-        let known = self.incarnations.all_known().to_vec();
+        let known = self.history.all_known().to_vec();
         let mut rows = vec![Vec::new(); known.len()];
         // The order of arrival in a stream depends on what is known when an entry arrives.
         for frame in recent.frames().rev() {
-            if let Some(incarnation) = self.incarnations.find(frame.incarnation) {
-                self.incarnations.set_known(incarnation, frame.first - 1);
+            if let Some(incarnation) = self.history.find(frame.incarnation) {
+                self.history.set_known(incarnation, frame.first - 1);
             }
         }
         for frame in recent.frames() {
             let Ok(parsed) = Parsed::parse(&frame.bytes) else { continue };
-            let Some(incarnation) = self.incarnations.find(frame.incarnation) else { continue };
+            let Some(incarnation) = self.history.find(frame.incarnation) else { continue };
             let row = &mut rows[usize::from(incarnation)];
-            add_seen(row, &self.incarnations, &parsed.header);
+            add_seen(row, &self.history, &parsed.header);
             if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
                 self.keys.leftovers().extend(parsed.changes.iter().map(|change| change.key().to_vec()));
             }
             self.apply(parsed, incarnation, row, true);
-            self.incarnations.set_known(incarnation, frame.last);
+            self.history.set_known(incarnation, frame.last);
         }
-        (0..).zip(known).for_each(|(incarnation, number)| self.incarnations.set_known(incarnation, number));
+        (0..).zip(known).for_each(|(incarnation, number)| self.history.set_known(incarnation, number));
         self.recent = recent;
     }
 
@@ -397,7 +397,7 @@ impl Store {
     /// Returns the keys under which this store lacks the value of a patch, each with the site that wrote it. A site that has the value
     /// can [write it out](Self::write_out).
     pub fn missing(&mut self) -> Vec<(Vec<u8>, NodeName)> {
-        self.missing.list(&self.keys, &self.incarnations)
+        self.missing.list(&self.keys, &self.history)
     }
 
     /// Returns true if readers may see an older value of a key than at other sites with the same version.
@@ -407,7 +407,7 @@ impl Store {
 
     /// Writes out the values of a key that only this store and others with the same patches have.
     pub fn write_out(&mut self, key: &[u8]) {
-        for (of, value) in patched(&self.keys, &self.incarnations, key) {
+        for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
             self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&value) });
         }
@@ -418,7 +418,7 @@ impl Store {
         let visible = self.string(key).ok().flatten().unwrap_or_default().into_owned();
         let missing: Vec<Dot> = strings_of(&self.keys, key).flat_map(Scalar::missing).collect();
         for dot in missing {
-            let of = self.incarnations.wire_id(dot);
+            let of = self.history.wire_id(dot);
             self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&visible) });
         }
     }
@@ -426,9 +426,9 @@ impl Store {
     /// Sets missing values of a key. An earlier content of this site had them.
     pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
-        let incarnations = &self.incarnations;
+        let history = &self.history;
         let values = values.into_iter().filter_map(|((incarnation, number), value)| {
-            Some((Dot::new(incarnations.find(incarnation)?, number), value))
+            Some((Dot::new(history.find(incarnation)?, number), value))
         });
         self.keys.restore(key, |object| {
             for (dot, value) in values {

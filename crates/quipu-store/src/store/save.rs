@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use quipu_rdb::{put_database, put_expiry, put_library};
 
 use super::replay::real_expiry;
-use crate::causal::Incarnations;
+use crate::causal::History;
 use crate::database::{Databases, RESERVED, key_at};
 use crate::keyspace::{Content, Keyspace, NEVER, put_content};
 
@@ -53,18 +53,13 @@ impl Save {
     }
 
     /// Returns the next chunk of about `limit` bytes, and true if it is the last one.
-    pub(super) fn chunk(
-        &mut self,
-        keys: &Keyspace,
-        incarnations: &Incarnations,
-        limit: usize,
-    ) -> (Vec<u8>, bool) {
+    pub(super) fn chunk(&mut self, keys: &Keyspace, history: &History, limit: usize) -> (Vec<u8>, bool) {
         let removed = self.removed.take();
         let mut skipped = 0;
         while self.cell < self.end && self.bytes.len() + skipped < limit {
             match removed.as_ref().unwrap_or(keys).at(self.cell) {
                 Some((name, _)) if self.done.contains(name) => skipped += SKIPPED,
-                Some((name, content)) => self.put_key(name, content, incarnations, keys.now()),
+                Some((name, content)) => self.put_key(name, content, history, keys.now()),
                 None => skipped += 1,
             }
             self.cell += 1;
@@ -75,13 +70,13 @@ impl Save {
 
     /// Writes the value of a key before it changes, if the file still needs it.
     #[cold]
-    pub(super) fn before_change(&mut self, key: &[u8], keys: &Keyspace, incarnations: &Incarnations) {
+    pub(super) fn before_change(&mut self, key: &[u8], keys: &Keyspace, history: &History) {
         if self.removed.is_some() || self.done.contains(key) {
             return;
         }
         match keys.place(key) {
             Some((cell, _)) if cell < self.cell => return,
-            Some((_, content)) => self.put_key(key, content, incarnations, keys.now()),
+            Some((_, content)) => self.put_key(key, content, history, keys.now()),
             // The new key can get any cell.
             None => {}
         }
@@ -98,7 +93,7 @@ impl Save {
         self.removed = Some(keys);
     }
 
-    fn put_key(&mut self, name: &[u8], content: Content<'_>, incarnations: &Incarnations, now: u64) {
+    fn put_key(&mut self, name: &[u8], content: Content<'_>, history: &History, now: u64) {
         let expiry = content.expiry();
         if name == RESERVED || !content.is_alive() || expiry <= now {
             return;
@@ -110,7 +105,7 @@ impl Save {
         if expiry != NEVER {
             put_expiry(&mut self.bytes, real_expiry(expiry));
         }
-        put_content(&mut self.bytes, content, Some(key_at(name)), incarnations);
+        put_content(&mut self.bytes, content, Some(key_at(name)), history);
     }
 }
 

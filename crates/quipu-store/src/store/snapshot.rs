@@ -22,7 +22,7 @@ use super::answers::Answers;
 use super::flush::Recent;
 use super::homes::{ByPrefix, Homes};
 use super::save::Save;
-use crate::causal::{Dot, Incarnations, Times};
+use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
 use crate::format::{SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
@@ -43,7 +43,7 @@ pub struct Cursor {
 struct SnapshotHead {
     version: u8,
     now: u64,
-    incarnations: Incarnations,
+    history: History,
 }
 
 /// The part of a head that format 5 has added: what a flush of another site needs.
@@ -84,15 +84,14 @@ impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: changes that are not in a frame yet reach only
     /// the chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
-        let head =
-            SnapshotHead { version: self.format, now: self.now, incarnations: self.incarnations.clone() };
+        let head = SnapshotHead { version: self.format, now: self.now, history: self.history.clone() };
         let head = encode(&head, Vec::new());
         if self.format < TIMED {
             return head;
         }
         let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
         let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
-        let more = (&self.incarnations.times, flushes, self.homes.all(), &self.answers);
+        let more = (&self.history.times, flushes, self.homes.all(), &self.answers);
         let head = encode(&more, head);
         if self.format < SERIES { head } else { encode(&self.homes.head_extension(), head) }
     }
@@ -123,13 +122,11 @@ impl Store {
             part = 0;
         }
         let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
-        let chunk = SnapshotChunk { ids: self.incarnations.ids().to_vec(), continues, keys: keys.collect() };
+        let chunk = SnapshotChunk { ids: self.history.ids().to_vec(), continues, keys: keys.collect() };
         let mut bytes = encode(&chunk, Vec::new());
         let more = contents.iter().enumerate();
         let more: ChunkExtension<'_> = more
-            .filter_map(|(at, (_, content, part))| {
-                Some((at, content.parts_snapshot(part, &self.incarnations)?))
-            })
+            .filter_map(|(at, (_, content, part))| Some((at, content.parts_snapshot(part, &self.history)?)))
             .collect();
         if !more.is_empty() {
             bytes = encode(&more, bytes);
@@ -151,10 +148,10 @@ impl Store {
         };
 
         let mut store = Self::new(me, seed);
-        store.incarnations = Incarnations::restored(head.incarnations, times).ok_or(damaged)?;
+        store.history = History::restored(head.history, times).ok_or(damaged)?;
         let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
-        store.me = store.incarnations.index_of(me);
+        store.me = store.history.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
         store.format = format;
         store.homes = Homes::restore(homes, rest, format, me).ok_or(damaged)?;
@@ -170,10 +167,10 @@ impl Store {
         let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
         let more: ChunkExtension<'_> =
             if more.is_empty() { Vec::new() } else { postcard::from_bytes(more).map_err(|_| damaged)? };
-        if !self.incarnations.has_room_for(&chunk.ids) {
+        if !self.history.has_room_for(&chunk.ids) {
             return Err(damaged);
         }
-        let names: Vec<_> = chunk.ids.iter().map(|id| self.incarnations.index_of(*id)).collect();
+        let names: Vec<_> = chunk.ids.iter().map(|id| self.history.index_of(*id)).collect();
         // An index that is out of range can only come from damaged bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
             Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
@@ -186,7 +183,7 @@ impl Store {
                 if index > 0 || !chunk.continues {
                     *object = Object::default();
                 }
-                object.restore(snapshot, more, &name, Env { incarnations: &self.incarnations, seed });
+                object.restore(snapshot, more, &name, Env { history: &self.history, seed });
             });
             self.missing.note(&self.keys, key);
         }
@@ -211,16 +208,16 @@ impl Store {
     pub fn merge(&mut self, snapshot: LoadedSnapshot) -> Result<(), FrameError> {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
-        let mut incarnations = self.incarnations.clone();
-        let sides = incarnations.merge(&other.incarnations).ok_or(FrameError::Malformed { at: 0 })?;
+        let mut history = self.history.clone();
+        let sides = history.merge(&other.history).ok_or(FrameError::Malformed { at: 0 })?;
         // The dots of both stores then have the same indexes.
-        other.incarnations = incarnations;
+        other.history = history;
         for chunk in snapshot.chunks {
             other.add_chunk(&chunk)?;
         }
-        self.incarnations = other.incarnations;
+        self.history = other.history;
         self.write_format(other.format);
-        self.homes.merge(other.homes, self.incarnations.id(self.me));
+        self.homes.merge(other.homes, self.history.id(self.me));
         self.answers.merge(other.answers);
         let new = other.keys.iter().filter(|(name, _)| self.keys.content(name).is_none());
         let names: Vec<Vec<u8>> = self.keys.iter().chain(new).map(|(name, _)| name.to_vec()).collect();
@@ -228,7 +225,7 @@ impl Store {
             let mut theirs = Object::default();
             other.keys.restore(&name, |object| theirs = std::mem::take(object));
             self.keys.restore(&name, |ours| {
-                ours.merge(theirs, &sides, Env { incarnations: &self.incarnations, seed });
+                ours.merge(theirs, &sides, Env { history: &self.history, seed });
             });
             self.missing.note(&self.keys, &name);
         }
@@ -247,7 +244,7 @@ impl Store {
     /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there
     /// is no save. Skipped keys count towards the limit, so a chunk can be shorter or empty.
     pub fn save_chunk(&mut self, limit: usize) -> Option<(Vec<u8>, bool)> {
-        let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.incarnations, limit);
+        let (bytes, is_last) = self.save.as_mut()?.chunk(&self.keys, &self.history, limit);
         if is_last {
             self.end_save();
         }

@@ -9,7 +9,7 @@ use quipu_crdt::ReplicaId;
 use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::causal::{Dot, Incarnation, Incarnations};
+use crate::causal::{Dot, History, Incarnation};
 use crate::keyspace::{Content, Object};
 use crate::number::Number;
 use crate::types::change::{FreedIncrements, SeenSum, SeenSums};
@@ -34,15 +34,15 @@ pub(crate) struct FoldedSum {
 
 /// Reads the sums in some content, and names their authors as frames do.
 pub(crate) struct SumReader<'a> {
-    incarnations: &'a Incarnations,
+    history: &'a History,
     me: Incarnation,
     /// The changes that every member has, by incarnation.
     known_by_all: &'a [u64],
 }
 
 impl<'a> SumReader<'a> {
-    pub(super) const fn new(incarnations: &'a Incarnations, me: Incarnation, known: &'a [u64]) -> Self {
-        Self { incarnations, me, known_by_all: known }
+    pub(super) const fn new(history: &'a History, me: Incarnation, known: &'a [u64]) -> Self {
+        Self { history, me, known_by_all: known }
     }
 
     /// Returns the sums in the string and all fields of a key. Of several sums of one incarnation, the latest is the first.
@@ -99,17 +99,16 @@ impl<'a> SumReader<'a> {
         let is_foldable = |dot: Dot| {
             let known = self.known_by_all.get(usize::from(dot.incarnation()));
             dot.incarnation() != self.me
-                && self.incarnations.are_of_one_site(dot.incarnation(), self.me)
+                && self.history.are_of_one_site(dot.incarnation(), self.me)
                 && known.is_some_and(|number| dot.number() <= *number)
-                && self.incarnations.is_inherited(dot)
+                && self.history.is_inherited(dot)
         };
         let parts: SmallVec<[(Dot, Number); 4]> =
             scalar.parts().filter(|(last, _)| is_foldable(*last)).collect();
         let is_latest = |dot: Dot| {
             let mut others = parts.iter().map(|(other, _)| other.incarnation());
-            others.all(|other| {
-                other == dot.incarnation() || self.incarnations.seen_of(dot.incarnation(), other) > 0
-            })
+            others
+                .all(|other| other == dot.incarnation() || self.history.seen_of(dot.incarnation(), other) > 0)
         };
         let latest = parts.iter().map(|(last, _)| *last).filter(|last| is_latest(*last));
         let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
@@ -118,7 +117,7 @@ impl<'a> SumReader<'a> {
             scalar.increments_of(last.incarnation()).filter(|increments| increments.last == *last)
         });
         let seen = increments.map(|sum| self.named(sum.last.incarnation(), sum.total.clone())).collect();
-        Some(FoldedSum { last: self.incarnations.wire_id(last), total, seen })
+        Some(FoldedSum { last: self.history.wire_id(last), total, seen })
     }
 
     fn matching<'b>(
@@ -129,7 +128,7 @@ impl<'a> SumReader<'a> {
         let mut increments = Vec::new();
         for (name, scalar) in scalars {
             for (last, total) in scalar.increments_with(self.me, &test) {
-                increments.push((name.map(<[u8]>::to_vec), self.incarnations.wire_id(last), total));
+                increments.push((name.map(<[u8]>::to_vec), self.history.wire_id(last), total));
             }
         }
         increments
@@ -146,7 +145,7 @@ impl<'a> SumReader<'a> {
     }
 
     fn named(&self, incarnation: Incarnation, total: Number) -> SeenSum<ReplicaId> {
-        SeenSum { incarnation: self.incarnations.id(incarnation), total }
+        SeenSum { incarnation: self.history.id(incarnation), total }
     }
 }
 

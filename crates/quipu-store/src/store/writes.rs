@@ -56,7 +56,7 @@ impl Store {
             return;
         }
         let ahead = object.expiries.iter().map(|expiry| expiry.until).filter(|until| *until > passed);
-        let keeps = ahead.chain(object.kept(passed, &self.incarnations)).collect();
+        let keeps = ahead.chain(object.kept(passed, &self.history)).collect();
         let since = self.now.max(passed);
         self.change(&Change::Expiry { key: Bytes::new(key), since, until: passed, keeps });
     }
@@ -71,7 +71,7 @@ impl Store {
         self.free_all_scores(key);
         // An expiry that has passed goes on hiding older values.
         let Some(object) = self.keys.object(key) else { return };
-        let keeps = object.kept(passed, &self.incarnations);
+        let keeps = object.kept(passed, &self.history);
         let increments = self.sums().in_object(object, |_| true);
         let increments = freed(&increments);
         let key = Bytes::new(key);
@@ -97,7 +97,7 @@ impl Store {
         if let Some(object) = self.keys.object(key) {
             let replaced = object.expiries.iter().filter(|expiry| expiry.until > passed);
             since = replaced.map(|expiry| expiry.since).fold(since, u64::min);
-            keeps = object.kept(passed, &self.incarnations);
+            keeps = object.kept(passed, &self.history);
         }
         // Another site's clock can be ahead.
         let until = until.max(passed + 1);
@@ -131,7 +131,7 @@ impl Store {
     /// know, so older values and expiries stay as well.
     pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
         let until = until.min(self.now);
-        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.incarnations.id(dot.incarnation()));
+        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
         let due = self.sweep.find(&self.keys, since, until, max, |time, object| {
             let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me;
             // One site is enough. The others wait whether it does its work.
@@ -146,7 +146,7 @@ impl Store {
         // No expiry needs the times of older changes any more.
         let away = if since == 0 { until } else { since };
         let needed = until.min(away).min(self.keys.first_expiry());
-        self.incarnations.times.forget(needed.saturating_sub(TIMES));
+        self.history.times.forget(needed.saturating_sub(TIMES));
         due.len()
     }
 
@@ -157,16 +157,16 @@ impl Store {
         if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
             return;
         }
-        let Some(keeps) = kept_expiries(object, &self.incarnations, since, until) else { return };
+        let Some(keeps) = kept_expiries(object, &self.history, since, until) else { return };
         let until = object.passed(until);
         let (increments, scores) = {
-            let written = object.expiries.written(&self.incarnations);
-            let is_old = |dot| self.incarnations.time(dot) >= since && written.at(dot) < until;
+            let written = object.expiries.written(&self.history);
+            let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
             (self.sums().in_object(object, is_old), self.sums().in_scores(Content::Object(object), is_old))
         };
-        let (until, marks) = object.bounds_of_hidden(until, &self.incarnations);
+        let (until, marks) = object.bounds_of_hidden(until, &self.history);
         let marks =
-            marks.into_iter().map(|(incarnation, last)| (self.incarnations.id(incarnation), last)).collect();
+            marks.into_iter().map(|(incarnation, last)| (self.history.id(incarnation), last)).collect();
         self.free_scores(key, &scores);
         let increments = freed(&increments);
         self.change(&Change::Free { key: Bytes::new(key), from: since, until, marks, increments, keeps });
@@ -192,7 +192,7 @@ impl Store {
     pub(crate) fn overwrite(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.before_change(key);
         let dot = Dot::new(self.me, self.last_number() + 1);
-        let since = if self.incarnations.time(dot) == 0 { 0 } else { self.now };
+        let since = if self.history.time(dot) == 0 { 0 } else { self.now };
         if !self.keys.overwrite(key, value, dot, self.now, since) {
             return false;
         }
@@ -210,7 +210,7 @@ impl Store {
     pub(crate) fn increment(&mut self, key: &[u8], by: &Number) {
         self.fold(Target::key(key));
         self.replay.track_increment(key, || by.clone());
-        self.keys.increment(key, by, &self.incarnations, self.format);
+        self.keys.increment(key, by, &self.history, self.format);
         self.notify(key);
     }
 
@@ -315,9 +315,9 @@ impl Store {
         let members = self.keys.get(RESERVED, self.now).and_then(Content::part::<Fields>);
         let me = self.id().node;
         let due = self.replay.release(&self.keys, max, |dot| {
-            let site = self.incarnations.id(dot.incarnation()).node;
+            let site = self.history.id(dot.incarnation()).node;
             let is_member = |members: &Fields| {
-                members.visible(site.as_str().as_bytes(), &self.incarnations) != Visible::Nothing
+                members.visible(site.as_str().as_bytes(), &self.history) != Visible::Nothing
             };
             site == me || !members.is_some_and(is_member)
         });

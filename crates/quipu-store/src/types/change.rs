@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::{AnyChange, Kind};
-use crate::causal::{Dot, Incarnation, Incarnations};
+use crate::causal::{Dot, History, Incarnation};
 use crate::database::RESERVED;
 use crate::format::OLDEST;
 use crate::number::Number;
@@ -146,11 +146,11 @@ pub(crate) enum Base {
 impl Base {
     /// Returns the change that wrote the value. If its incarnation is unknown, the bytes are damaged, and the patch itself stands for
     /// a value that nobody has.
-    pub(crate) fn dot(self, author: Dot, incarnations: &Incarnations) -> Option<Dot> {
+    pub(crate) fn dot(self, author: Dot, history: &History) -> Option<Dot> {
         let (incarnation, number) = match self {
             Self::Empty => return None,
             Self::Own(number) => (Some(author.incarnation()), number),
-            Self::Other(incarnation, number) => (incarnations.find(incarnation), number),
+            Self::Other(incarnation, number) => (history.find(incarnation), number),
         };
         Some(incarnation.map_or(author, |incarnation| Dot::new(incarnation, number.max(1))))
     }
@@ -182,9 +182,9 @@ pub(crate) type FieldSum<'a> = (Option<&'a [u8]>, SeenSum);
 pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Number);
 
 /// Returns the removed increments of known incarnations in the order of fields. Those of the string itself come first.
-pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, incarnations: &Incarnations) -> Vec<FieldSum<'a>> {
+pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
-        let incarnation = incarnations.find(sum.incarnation)?;
+        let incarnation = history.find(sum.incarnation)?;
         Some((field.map(|field| &field[..]), SeenSum { incarnation, total: sum.total.clone() }))
     });
     let mut sums: Vec<_> = known.collect();

@@ -31,7 +31,7 @@ pub(crate) mod zset;
 use serde::{Deserialize, Deserializer, Serialize};
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::Container;
 use change::FieldSum;
 pub(crate) use change::{Change, Target};
@@ -87,7 +87,7 @@ fn small_vec<'de, D: Deserializer<'de>, T: Deserialize<'de>>(input: D) -> Result
 /// The circumstances in which a change is applied.
 pub(crate) struct ApplyContext<'a> {
     pub(crate) author: &'a Author<'a>,
-    pub(crate) incarnations: &'a Incarnations,
+    pub(crate) history: &'a History,
     /// The number of the author's latest mark. Its earlier increments belong to another sum, because the key had expired.
     pub(crate) mark: u64,
     /// The seed of new hash tables.
@@ -149,14 +149,14 @@ pub(crate) trait Part: Container {
     fn drop_leftovers(&mut self, _incarnation: Incarnation) {}
 
     /// Returns the representation that Redis would choose with its default settings.
-    fn encoding(&self, incarnations: &Incarnations) -> &'static str;
+    fn encoding(&self, history: &History) -> &'static str;
 
     /// Returns the estimated size in memory, from the lengths of the names and values of at most `samples` entries.
-    fn memory(&self, incarnations: &Incarnations, samples: usize) -> usize;
+    fn memory(&self, history: &History, samples: usize) -> usize;
 
     /// Returns the content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String;
+    fn dump(&self, history: &History) -> String;
 }
 
 /// The content that an expiry hides and that is kept apart, and the test for its changes.

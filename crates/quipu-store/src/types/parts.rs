@@ -225,9 +225,9 @@ macro_rules! types {
             }
 
             /// Returns the parts that follow from the changes of this store and of another one.
-            pub(crate) fn merged(mut self, mut other: Self, sides: &Sides, (incarnations, seed): (&Incarnations, u64)) -> Self {
+            pub(crate) fn merged(mut self, mut other: Self, sides: &Sides, (history, seed): (&History, u64)) -> Self {
                 $($(#[$only])* if self.get::<$content>().or(other.get()).is_some() {
-                    self.get_mut::<$content>(seed).merge(other.get_mut(seed), sides, incarnations, seed);
+                    self.get_mut::<$content>(seed).merge(other.get_mut(seed), sides, history, seed);
                 })*
                 self.tidy();
                 self

@@ -8,7 +8,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::string::Scalar;
-use crate::causal::{Dot, Incarnations, Sides};
+use crate::causal::{Dot, History, Sides};
 use crate::collections::{Block, Container, Either, Table};
 
 /// Scalars by name. A small map is one block, and becomes a table `T` when it grows.
@@ -126,8 +126,8 @@ impl<T: ScalarTable> ScalarMap<T> {
     }
 
     #[cfg(test)]
-    pub(super) fn dump_scalars(&self, incarnations: &Incarnations) -> String {
-        let scalars = self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(incarnations)));
+    pub(super) fn dump_scalars(&self, history: &History) -> String {
+        let scalars = self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(history)));
         format!("{:?}", super::sorted(scalars))
     }
 }
@@ -172,7 +172,7 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         other.iter().for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let ours = std::mem::take(self);
         let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
         for (side, map) in [&ours, other].into_iter().enumerate() {

@@ -12,7 +12,7 @@ use serde_bytes::Bytes;
 
 use super::change::{Change, FieldSum};
 use super::{AnyChange, ApplyContext, ENTRY, Part};
-use crate::causal::{Author, Dot, Incarnations, Sides};
+use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
 use crate::testing::{pass, say, store};
@@ -143,16 +143,16 @@ impl Part for Notes {
         }
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         "slab"
     }
 
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+    fn memory(&self, _: &History, _: usize) -> usize {
         self.iter().map(|(_, note)| ENTRY + note.len()).sum()
     }
 
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        format!("{:?}", super::sorted(self.iter().map(|(dot, note)| (incarnations.wire_id(*dot), note))))
+    fn dump(&self, history: &History) -> String {
+        format!("{:?}", super::sorted(self.iter().map(|(dot, note)| (history.wire_id(*dot), note))))
     }
 }
 
@@ -203,7 +203,7 @@ impl Container for Notes {
         }
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let [ours, theirs] = [&*self, other].map(|notes| notes.iter().cloned().collect::<Vec<_>>());
         *self = Self::new(seed);
         sides.merge(&ours, &theirs, |(dot, _)| *dot).iter().for_each(|(dot, note)| self.add(*dot, note));

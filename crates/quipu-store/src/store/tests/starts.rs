@@ -5,7 +5,7 @@ use crate::testing::{say, store};
 
 fn add_starts(store: &mut Store, until: usize) {
     for number in store.starts()..until {
-        store.incarnations.index_of(id("oslo", number as u64));
+        store.history.index_of(id("oslo", number as u64));
     }
 }
 

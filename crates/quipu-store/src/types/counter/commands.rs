@@ -31,7 +31,7 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
         return reply(out, sum);
     }
     store.refresh(key);
-    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.incarnations));
+    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.history));
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
     reply(out, sum)
@@ -55,7 +55,7 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     store.of_kind(key, Kind::String)?;
     let by = decimal(args[1], ErrorReply::INFINITE)?;
     store.refresh(key);
-    let visible = store.get(key).map(|content| content.visible(&store.incarnations));
+    let visible = store.get(key).map(|content| content.visible(&store.history));
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
     store.increment(key, &by);
     reply(out, sum.to_string())

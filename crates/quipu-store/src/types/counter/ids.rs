@@ -15,7 +15,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::causal::{Author, Dot, Incarnation, Incarnations, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Sides};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Table};
 use crate::number::Number;
@@ -170,13 +170,8 @@ impl Ids {
     }
 
     /// Returns the first increment at a cell by the names of the incarnations, which is the same at every site.
-    fn first_at(&self, cell: u32, incarnations: &Incarnations) -> Option<Dot> {
-        self.table
-            .at(cell)?
-            .1
-            .iter()
-            .map(|increment| increment.dot)
-            .min_by_key(|dot| incarnations.wire_id(*dot))
+    fn first_at(&self, cell: u32, history: &History) -> Option<Dot> {
+        self.table.at(cell)?.1.iter().map(|increment| increment.dot).min_by_key(|dot| history.wire_id(*dot))
     }
 
     /// Excludes the increments at a cell that do not count. `first` is the one that counts unless another one is removed.
@@ -206,7 +201,7 @@ impl Ids {
 impl Part for Ids {
     type Change<'a> = IdChange;
 
-    fn apply(&mut self, change: &IdChange, &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>) {
+    fn apply(&mut self, change: &IdChange, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
         let increment = Counted { dot: author.dot, by: change.by };
         if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
             && !known.contains(&increment)
@@ -219,7 +214,7 @@ impl Part for Ids {
         }
         let cell = self.add(&change.id, &[increment]);
         if self.several.contains(&cell) {
-            self.exclude(cell, self.first_at(cell, incarnations));
+            self.exclude(cell, self.first_at(cell, history));
         }
     }
 
@@ -237,17 +232,17 @@ impl Part for Ids {
         true
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         "int"
     }
 
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+    fn memory(&self, _: &History, _: usize) -> usize {
         (ENTRY + size_of::<Digest>()) * self.table.len()
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot| incarnations.wire_id(dot);
+    fn dump(&self, history: &History) -> String {
+        let name = |dot| history.wire_id(dot);
         let increments = |increments: &IdIncrements| {
             increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
         };
@@ -328,7 +323,7 @@ impl Container for Ids {
     }
 
     /// An id that both stores have counted counts once.
-    fn merge(&mut self, other: &Self, sides: &Sides, incarnations: &Incarnations, seed: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let mut all = Self::new(seed);
         let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
         for (id, _) in self.table.iter().chain(new) {
@@ -347,7 +342,7 @@ impl Container for Ids {
             }
         }
         for cell in all.several.clone() {
-            all.exclude(cell, all.first_at(cell, incarnations));
+            all.exclude(cell, all.first_at(cell, history));
         }
         *self = all;
     }

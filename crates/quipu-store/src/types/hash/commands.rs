@@ -89,7 +89,7 @@ type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
 
 /// Returns the fields of a hash with their values. A missing key has none.
 pub(crate) fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<impl Iterator<Item = Pair<'a>> + use<'a>> {
-    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.incarnations)))
+    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.history)))
 }
 
 pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -137,10 +137,10 @@ pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
-        Some((fields, None)) => (0, scan.all(fields.pairs(&store.incarnations), |(field, _)| field)),
+        Some((fields, None)) => (0, scan.all(fields.pairs(&store.history), |(field, _)| field)),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found.into_iter().map(|(field, scalar)| (field, scalar.visible(&store.incarnations)));
+            let found = found.into_iter().map(|(field, scalar)| (field, scalar.visible(&store.history)));
             (next, found.map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default())).collect())
         }
     };
@@ -152,7 +152,7 @@ pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let random = Random::parse(&args[1..], "withvalues")?;
     let mut rng = store.rng.clone();
     let fields = store.part::<Fields>(args[0])?;
-    let entry = |index| fields?.nth(index, &store.incarnations);
+    let entry = |index| fields?.nth(index, &store.history);
     random.write(fields.map_or(0, Fields::len), &mut rng, entry, out);
     store.rng = rng;
     Ok(())

@@ -12,7 +12,7 @@ use super::change::{Change, FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
-use crate::causal::{Author, Incarnation, Incarnations};
+use crate::causal::{Author, History, Incarnation};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Cells, Either, Table};
 use crate::types::string::Visible;
@@ -36,21 +36,21 @@ pub(crate) struct FieldTable {
 impl Fields {
     /// Applies a change of one field. Its key has no expiry.
     pub(crate) fn apply_to(&mut self, field: &[u8], change: &Change<'_>, cx: &ApplyContext<'_>) {
-        let ApplyContext { author, incarnations, mark, seed } = *cx;
+        let ApplyContext { author, history, mark, seed } = *cx;
         let is_done =
             if let Self::Small(block) = self { packed::apply(block, field, change, author) } else { false };
         if !is_done {
-            self.change(field, seed, |scalar| scalar.apply(change, author, incarnations, mark));
+            self.change(field, seed, |scalar| scalar.apply(change, author, history, mark));
         }
     }
 
     /// Returns a field as readers see it.
     #[inline]
-    pub(crate) fn visible(&self, field: &[u8], incarnations: &Incarnations) -> Visible<'_> {
+    pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
         match self {
             Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| packed::visible(&entry)),
             Self::Large(large) => {
-                large.table.get(field).map_or(Visible::Nothing, |scalar| scalar.visible(incarnations))
+                large.table.get(field).map_or(Visible::Nothing, |scalar| scalar.visible(history))
             }
         }
     }
@@ -86,28 +86,28 @@ impl Fields {
     }
 
     /// The fields that have a value, with the values that readers see.
-    pub(crate) fn pairs(&self, incarnations: &Incarnations) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
+    pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let all = match self {
             Self::Small(block) => {
                 Either::Small(block.entries().map(|entry| (entry.name, packed::visible(&entry))))
             }
             Self::Large(large) => {
                 let fields = large.alive.from(0).filter_map(|cell| large.table.at(cell));
-                Either::Large(fields.map(|(name, scalar)| (name, scalar.visible(incarnations))))
+                Either::Large(fields.map(|(name, scalar)| (name, scalar.visible(history))))
             }
         };
         all.filter_map(|(name, visible)| Some((name, visible.to_bytes()?)))
     }
 
     /// Returns a field and its value by its index in [`Self::pairs`].
-    pub(crate) fn nth(&self, index: usize, incarnations: &Incarnations) -> Option<(&[u8], Cow<'_, [u8]>)> {
+    pub(crate) fn nth(&self, index: usize, history: &History) -> Option<(&[u8], Cow<'_, [u8]>)> {
         let (name, visible) = match self {
             Self::Small(block) => {
                 block.entries().nth(index).map(|entry| (entry.name, packed::visible(&entry)))?
             }
             Self::Large(large) => {
                 let (name, scalar) = large.table.at(large.alive.nth(index)?)?;
-                (name, scalar.visible(incarnations))
+                (name, scalar.visible(history))
             }
         };
         Some((name, visible.to_bytes()?))
@@ -184,20 +184,20 @@ impl Part for Fields {
         });
     }
 
-    fn encoding(&self, incarnations: &Incarnations) -> &'static str {
+    fn encoding(&self, history: &History) -> &'static str {
         let (max, longest) = SMALL;
         let is_small = self.len() <= max
-            && self.pairs(incarnations).all(|(name, value)| name.len().max(value.len()) <= longest);
+            && self.pairs(history).all(|(name, value)| name.len().max(value.len()) <= longest);
         if is_small { "listpack" } else { "hashtable" }
     }
 
-    fn memory(&self, incarnations: &Incarnations, samples: usize) -> usize {
-        let sizes = self.pairs(incarnations).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
+    fn memory(&self, history: &History, samples: usize) -> usize {
+        let sizes = self.pairs(history).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
         extrapolate(self.len(), sizes.take(samples))
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        self.dump_scalars(incarnations)
+    fn dump(&self, history: &History) -> String {
+        self.dump_scalars(history)
     }
 }

@@ -47,8 +47,7 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     open_hll(store, args[0])?;
     let known = store.part::<HllShares>(args[0])?;
     // With the hash of Redis, an HLL can move there and back while elements are added.
-    let is_earlier =
-        store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.incarnations));
+    let is_earlier = store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::FieldSum;
 use super::{ApplyContext, NoChange, Part, is_behind, overlap};
-use crate::causal::{Author, Dot, Incarnation, Incarnations, Known, Sides};
+use crate::causal::{Author, Dot, History, Incarnation, Known, Sides};
 use crate::collections::Container;
 
 /// The HLL of `PFADD`: 16,384 registers, a standard error of 0.81 %, as in Redis.
@@ -100,10 +100,10 @@ impl HllShares {
     }
 
     /// Returns true if elements were added before format 5, with another hash.
-    pub(crate) fn has_earlier_hash(&self, incarnations: &Incarnations) -> bool {
+    pub(crate) fn has_earlier_hash(&self, history: &History) -> bool {
         // Changes have had times since then.
         self.0.iter().any(|share| {
-            share.is_alive() && incarnations.time(Dot::new(share.last.incarnation(), share.first)) == 0
+            share.is_alive() && history.time(Dot::new(share.last.incarnation(), share.first)) == 0
         })
     }
 
@@ -142,18 +142,17 @@ impl Part for HllShares {
         self.0.retain(|share| share.last.incarnation() != incarnation || share.is_alive());
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         "raw"
     }
 
-    fn memory(&self, _: &Incarnations, _: usize) -> usize {
+    fn memory(&self, _: &History, _: usize) -> usize {
         wire::encode(&self.union()).len()
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let share =
-            |share: &HllShare| (incarnations.wire_id(share.last), share.removed, share.registers.value());
+    fn dump(&self, history: &History) -> String {
+        let share = |share: &HllShare| (history.wire_id(share.last), share.removed, share.registers.value());
         format!("{:?}", super::sorted(self.0.iter().map(share)))
     }
 }
@@ -212,7 +211,7 @@ impl Container for HllShares {
         self.0.extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         let is_behind = |share: &&HllShare| is_behind(share.last, sides);
         let ours = self.0.iter().filter(|share| !is_behind(share));
         let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));

@@ -14,7 +14,7 @@ use serde_bytes::Bytes;
 
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
-use crate::causal::{Author, Incarnations};
+use crate::causal::{Author, History};
 use crate::collections::Sequence;
 use crate::collections::chunk::{Element, Write};
 use position::{Position, Step, mark_of};
@@ -85,18 +85,13 @@ impl List {
 impl Part for List {
     type Change<'a> = ListChange<'a>;
 
-    fn apply(
-        &mut self,
-        change: &ListChange<'_>,
-        &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>,
-    ) {
+    fn apply(&mut self, change: &ListChange<'_>, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
         let has_seen = |dot| author.has_seen(dot);
         match change {
             ListChange::Push { is_head, time, values } => {
                 let (incarnation, number) = (author.dot.incarnation(), author.dot.number().cast_signed());
                 let number = if *is_head { -number } else { number };
-                let step =
-                    Step { time: *time, author: mark_of(incarnations.id(incarnation)), number, index: 0 };
+                let step = Step { time: *time, author: mark_of(history.id(incarnation)), number, index: 0 };
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {
                     incarnation,
                     at: Step { index, ..step },
@@ -149,17 +144,17 @@ impl Part for List {
         self.keep(&|dot| !author.has_seen(dot));
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         "quicklist"
     }
 
-    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+    fn memory(&self, _: &History, samples: usize) -> usize {
         extrapolate(self.len(), self.range(0..samples).map(|value| ENTRY + value.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let write = |write: Write<'_>| (incarnations.wire_id(write.dot), write.value.to_vec());
+    fn dump(&self, history: &History) -> String {
+        let write = |write: Write<'_>| (history.wire_id(write.dot), write.value.to_vec());
         let elements =
             self.elements(0).map(|element| (element.position(), super::sorted(element.writes().map(write))));
         let elements: Vec<_> = elements.collect();

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, NoChange, Part, extrapolate};
-use crate::causal::{Author, Dot, Incarnations, Sides};
+use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::{ENTRIES, OVERHEAD, Origin, Packed};
 use crate::collections::{Block, Container, Either, Table};
 
@@ -316,20 +316,19 @@ impl Part for Members {
         }
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         let is_small =
             self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
         if is_small { "intset" } else { "hashtable" }
     }
 
-    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+    fn memory(&self, _: &History, samples: usize) -> usize {
         extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let dots =
-            |additions: Additions| super::sorted(additions.iter().map(|dot| incarnations.wire_id(*dot)));
+    fn dump(&self, history: &History) -> String {
+        let dots = |additions: Additions| super::sorted(additions.iter().map(|dot| history.wire_id(*dot)));
         format!("{:?}", super::sorted(self.iter().map(|(name, found)| (Bytes::new(name), dots(found)))))
     }
 }
@@ -408,7 +407,7 @@ impl Container for Members {
         }
     }
 
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, seed: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let ours = std::mem::take(self);
         for name in ours.names().chain(other.names().filter(|name| !ours.contains(name))) {
             for dot in sides.merge(&ours.additions_of(name), &other.additions_of(name), |dot| *dot) {

@@ -145,7 +145,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     };
     if trim.is_about && surplus < stream.len() {
         // A part of the first node can be gone.
-        let before = usize::try_from(stream.history().0).unwrap_or(0).saturating_sub(stream.len()) % node;
+        let before = usize::try_from(stream.stats().0).unwrap_or(0).saturating_sub(stream.len()) % node;
         surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {

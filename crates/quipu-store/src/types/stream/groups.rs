@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use super::id::{Added, Arrival, Id};
 use super::pending::PendingList;
 use super::{Stream, first_write};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::Container;
 use crate::collections::chunk::Element;
 use crate::ordered;
@@ -156,12 +156,12 @@ impl Group {
     }
 
     /// Moves the place on, unless it was set anew meanwhile. Returns false then.
-    fn advance(&mut self, progress: &Progress, incarnations: &Incarnations) -> bool {
+    fn advance(&mut self, progress: &Progress, history: &History) -> bool {
         if progress.turn != self.turn {
             return false;
         }
         for (incarnation, number) in &progress.numbers {
-            if let Some(incarnation) = incarnations.find(*incarnation) {
+            if let Some(incarnation) = history.find(*incarnation) {
                 self.deliver(incarnation, *number);
             }
         }
@@ -175,7 +175,7 @@ impl Group {
         (is_new, first, next): (bool, Id, Arrival),
         progress: &Progress,
         author: &Author<'_>,
-        incarnations: &Incarnations,
+        history: &History,
     ) {
         if progress.turn < self.turn {
             return;
@@ -183,9 +183,9 @@ impl Group {
         if progress.turn > self.turn {
             (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
         }
-        let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((incarnations.find(*id)?, *last)));
+        let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((history.find(*id)?, *last)));
         let numbers: BTreeMap<Incarnation, u64> = ordered::collect(numbers);
-        for incarnation in (0..=Incarnation::MAX).take(incarnations.all_known().len()) {
+        for incarnation in (0..=Incarnation::MAX).take(history.all_known().len()) {
             let seen = if incarnation == author.dot.incarnation() {
                 author.dot.number()
             } else {
@@ -391,7 +391,7 @@ impl Stream {
         (name, birth): (&[u8], u64),
         change: &GroupChange<'_>,
         author: &Author<'_>,
-        incarnations: &Incarnations,
+        history: &History,
     ) {
         match change {
             GroupChange::End => {
@@ -408,22 +408,21 @@ impl Stream {
                     self.groups.put(Group::new(name, birth, author.dot));
                 }
                 let next = match () {
-                    () if *is_new || !author.has_seen_all(incarnations) => Arrival::default(),
+                    () if *is_new || !author.has_seen_all(history) => Arrival::default(),
                     () if progress.numbers.is_empty() => self.now(),
                     () => self.arrival_of(progress.last),
                 };
                 let place = (*is_new, *first, next);
-                self.groups.change(name, birth, |group| group.begin(place, progress, author, incarnations));
+                self.groups.change(name, birth, |group| group.begin(place, progress, author, history));
             }
             GroupChange::Take { consumer, time, entries, progress } => {
                 let mut is_moved = false;
                 self.groups.change(name, birth, |group| {
                     group.take(consumer, *time, entries, author);
-                    is_moved =
-                        progress.as_ref().is_some_and(|progress| group.advance(progress, incarnations));
+                    is_moved = progress.as_ref().is_some_and(|progress| group.advance(progress, history));
                 });
                 // This site numbers its own change before applying it. It has just walked the same entries to deliver them.
-                let is_own = incarnations.known(author.dot.incarnation()) >= author.dot.number();
+                let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
                 let steps = if is_own { usize::MAX } else { entries.len() + STEPS };
                 if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {
                     let next = self.place_of(group, steps);
@@ -437,13 +436,13 @@ impl Stream {
 #[cfg(test)]
 impl Group {
     /// The content without anything that depends on the site.
-    pub(super) fn dump(&self, incarnations: &Incarnations) -> String {
+    pub(super) fn dump(&self, history: &History) -> String {
         use crate::collections::chunk::Write;
         use crate::types::sorted;
 
-        let name = |dot| incarnations.wire_id(dot);
+        let name = |dot| history.wire_id(dot);
         let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
-        let delivered = sorted(delivered.map(|(incarnation, number)| (incarnations.id(incarnation), number)));
+        let delivered = sorted(delivered.map(|(incarnation, number)| (history.id(incarnation), number)));
         let named = |named: &[(Dot, u64)]| sorted(named.iter().map(|(dot, time)| (name(*dot), *time)));
         let consumers: Vec<_> = self.consumers.iter().map(|(name, times)| (name, named(times))).collect();
         self.pending.check();

@@ -28,7 +28,7 @@ use smallvec::SmallVec;
 
 use super::change::FieldSum;
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
-use crate::causal::{Author, Dot, Incarnations};
+use crate::causal::{Author, Dot, History};
 use crate::collections::chunk::{Element, Write};
 use crate::collections::{Container, Sequence};
 use crate::ordered;
@@ -104,7 +104,7 @@ impl Stream {
     }
 
     /// Returns the number of entries that were ever added, and the highest id that was removed by itself.
-    pub(crate) const fn history(&self) -> (u64, Id) {
+    pub(crate) const fn stats(&self) -> (u64, Id) {
         (self.added, self.removed)
     }
 
@@ -290,14 +290,10 @@ impl Stream {
 impl Part for Stream {
     type Change<'a> = StreamChange<'a>;
 
-    fn apply(
-        &mut self,
-        change: &StreamChange<'_>,
-        &ApplyContext { author, incarnations, .. }: &ApplyContext<'_>,
-    ) {
+    fn apply(&mut self, change: &StreamChange<'_>, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
         match change {
             StreamChange::Add { id, texts } => {
-                self.add(*id, texts, author.dot, incarnations.arrival_of(author.dot));
+                self.add(*id, texts, author.dot, history.arrival_of(author.dot));
                 self.set_last(*id, author);
             }
             StreamChange::Cut(ranges) => {
@@ -318,7 +314,7 @@ impl Part for Stream {
                 self.removed = removed.unwrap_or(self.removed);
             }
             StreamChange::Group { name, birth, change } => {
-                self.change_group((name, *birth), change, author, incarnations);
+                self.change_group((name, *birth), change, author, history);
             }
         }
     }
@@ -358,28 +354,27 @@ impl Part for Stream {
         }
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         "stream"
     }
 
-    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+    fn memory(&self, _: &History, samples: usize) -> usize {
         let size = |entry: StreamEntry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
         extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
-        let write = |write: Write<'_>| {
-            (incarnations.wire_id(write.dot), format!("{:?}", self.names.unpack(write.value)))
-        };
+    fn dump(&self, history: &History) -> String {
+        let write =
+            |write: Write<'_>| (history.wire_id(write.dot), format!("{:?}", self.names.unpack(write.value)));
         let entries = self
             .entries
             .elements(0)
             .map(|entry| (entry.position(), super::sorted(entry.writes().map(write))));
         let entries: Vec<_> = entries.collect();
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
-        let lasts = super::sorted(self.lasts.iter().map(|(dot, id)| (incarnations.wire_id(*dot), *id)));
-        let groups: Vec<_> = self.groups.all().map(|group| group.dump(incarnations)).collect();
+        let lasts = super::sorted(self.lasts.iter().map(|(dot, id)| (history.wire_id(*dot), *id)));
+        let groups: Vec<_> = self.groups.all().map(|group| group.dump(history)).collect();
         for group in self.groups.all() {
             assert_eq!(self.lag(group), self.undelivered(group).count());
         }

@@ -50,13 +50,13 @@ impl Stream {
                 pending: pending.collect(),
             }
         });
-        let (added, removed) = self.history();
+        let (added, removed) = self.stats();
         PortableStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
 
     /// Returns the stream for a dump.
     pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
-        let (added, removed) = self.history();
+        let (added, removed) = self.stats();
         let mut dump = quipu_rdb::Stream {
             last: raw(self.last_id()),
             added,

@@ -11,7 +11,7 @@ use super::Stream;
 use super::groups::{Group, Groups};
 use super::id::{Arrival, Id};
 use super::pending::PendingList;
-use crate::causal::{Dot, Incarnations, Sides};
+use crate::causal::{Dot, History, Sides};
 use crate::collections::block::ENTRIES;
 use crate::collections::chunk::Write;
 use crate::collections::lazy_free::LARGE;
@@ -231,7 +231,7 @@ impl Container for Stream {
     }
 
     /// The new entries of the other store arrive now, in the order in which they arrived there.
-    fn merge(&mut self, other: &Self, sides: &Sides, _: &Incarnations, _: u64) {
+    fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         let mut kept = BTreeSet::new();
         other.entries.elements(0).for_each(|entry| kept.extend(entry.writes().map(|write| write.dot)));
         self.cut(None, |dot| sides.theirs.has(dot) && !kept.contains(&dot));

@@ -20,7 +20,7 @@ pub(crate) fn cut_entries(store: &mut Store, key: &[u8], ranges: Vec<(Id, Option
     change_stream(store, key, StreamChange::Cut(ranges));
 }
 
-/// Sets the last id of a stream, which may be new, and optionally its [history](crate::types::Stream::history).
+/// Sets the last id of a stream, which may be new, and optionally its [statistics](crate::types::Stream::stats).
 pub(crate) fn set_last_id(store: &mut Store, key: &[u8], id: Id, added: Option<u64>, removed: Option<Id>) {
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
@@ -42,8 +42,7 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
 /// Returns the mark of this site in the ids that it chooses, or 0 if it knows no other site.
 pub(crate) fn mark_of_ids(store: &Store) -> u64 {
     let me = store.id().node;
-    let is_alone =
-        store.incarnations.settled().is_all() || store.incarnations.ids().iter().all(|id| id.node == me);
+    let is_alone = store.history.settled().is_all() || store.history.ids().iter().all(|id| id.node == me);
     if is_alone { 0 } else { site_mark(me) }
 }
 

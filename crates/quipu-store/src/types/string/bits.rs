@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 
 use super::value::ScalarWrite;
 use super::{More, Scalar, is_seen};
-use crate::causal::{Author, Dot, Incarnations, Known, Settled, Sides};
+use crate::causal::{Author, Dot, History, Known, Settled, Sides};
 
 /// The change of one bit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,16 +280,16 @@ impl Scalar {
     }
 
     /// Returns the bit at a position and the length of the string in bytes, if there are changed bits and no sum.
-    pub(crate) fn bit(&self, at: u32, incarnations: &Incarnations) -> Option<(bool, usize)> {
+    pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
         let bits = self.bits().filter(|_| !self.has_sums())?;
-        let write = self.latest(incarnations);
+        let write = self.latest(history);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
     /// Returns the string, if there are changed bits and no sum.
-    pub(crate) fn changed_text(&self, incarnations: &Incarnations) -> Option<Text<'_>> {
+    pub(crate) fn changed_text(&self, history: &History) -> Option<Text<'_>> {
         let bits = self.bits().filter(|_| !self.has_sums())?;
-        Some(Text::Changed(bits, self.latest(incarnations)))
+        Some(Text::Changed(bits, self.latest(history)))
     }
 
     pub(super) fn bits(&self) -> Option<&Bits> {

@@ -43,7 +43,7 @@ use smallvec::SmallVec;
 
 use super::change::{Change, SeenSum, known_sums, own_sums};
 use super::counter::partial_sum::{PackedSum, PartialSum};
-use crate::causal::{Author, Dot, Incarnation, Incarnations};
+use crate::causal::{Author, Dot, History, Incarnation};
 use crate::number::Number;
 use crate::ordered;
 pub(crate) use bits::{Bits, Digit, Text, mark};
@@ -295,9 +295,9 @@ impl Scalar {
         last: Dot,
         mut total: Number,
         seen: &[SeenSum],
-        incarnations: &Incarnations,
+        history: &History,
     ) {
-        let is_of_site = |dot: Dot| incarnations.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+        let is_of_site = |dot: Dot| history.are_of_one_site(dot.incarnation(), author.dot.incarnation());
         let more = self.more.get_or_insert_default();
         let same = more.folded.iter().find(|folded| folded.last == last);
         let mut increments =
@@ -405,13 +405,13 @@ impl Scalar {
         if self.more.is_none() { self.write.as_ref().filter(|write| !write.value.is_missing()) } else { None }
     }
 
-    fn latest(&self, incarnations: &Incarnations) -> Option<&ScalarWrite> {
-        self.present().max_by_key(|write| write.rank(incarnations))
+    fn latest(&self, history: &History) -> Option<&ScalarWrite> {
+        self.present().max_by_key(|write| write.rank(history))
     }
 
     /// Returns the write that readers see, unless they see a number.
-    pub(crate) fn base(&self, incarnations: &Incarnations) -> Option<Dot> {
-        let latest = self.latest(incarnations)?;
+    pub(crate) fn base(&self, history: &History) -> Option<Dot> {
+        let latest = self.latest(history)?;
         matches!(self.visible_on(Some(latest)), Visible::Bytes(_)).then_some(latest.dot)
     }
 
@@ -428,8 +428,8 @@ impl Scalar {
 
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
-    pub(crate) fn dump(&self, incarnations: &Incarnations) -> String {
-        let name = |dot| incarnations.wire_id(dot);
+    pub(crate) fn dump(&self, history: &History) -> String {
+        let name = |dot| history.wire_id(dot);
         let writes =
             self.writes().map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)));
         let increments = self.increments().iter().filter(|entry| entry.last.number() != Dot::PENDING);
@@ -438,7 +438,7 @@ impl Scalar {
         let folded = super::sorted(self.folded().iter().map(|folded| (name(folded.last), &folded.total)));
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
-            return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(incarnations)));
+            return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(history)));
         }
         format!("{:?} {increments:?} {folded:?}", super::sorted(writes))
     }
@@ -456,40 +456,28 @@ impl Scalar {
     }
 
     /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
-    pub(crate) fn apply(
-        &mut self,
-        change: &Change<'_>,
-        author: &Author<'_>,
-        incarnations: &Incarnations,
-        mark: u64,
-    ) {
+    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History, mark: u64) {
         match change {
             Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
             Change::Fold { last, total, seen, .. } => {
-                if let Some(last) = incarnations.known_dot(*last) {
-                    self.fold(
-                        author,
-                        last,
-                        total.clone(),
-                        &own_sums(&known_sums(seen, incarnations)),
-                        incarnations,
-                    );
+                if let Some(last) = history.known_dot(*last) {
+                    self.fold(author, last, total.clone(), &own_sums(&known_sums(seen, history)), history);
                 }
             }
             Change::Write { time, value, seen, .. } => {
-                self.write(author, *time, value, &own_sums(&known_sums(seen, incarnations)));
+                self.write(author, *time, value, &own_sums(&known_sums(seen, history)));
             }
-            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, incarnations))),
+            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, history))),
             _ => {}
         }
     }
 
     /// Returns the value that readers see: the latest write, plus all remaining increments if the written value is a number.
     #[inline]
-    pub(crate) fn visible(&self, incarnations: &Incarnations) -> Visible<'_> {
+    pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         match self.only_write() {
             Some(write) => Visible::Bytes(write.value.bytes()),
-            None => self.visible_on(self.latest(incarnations)),
+            None => self.visible_on(self.latest(history)),
         }
     }
 
@@ -513,9 +501,9 @@ impl Scalar {
     }
 
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.
-    pub(crate) fn candidates(&self, incarnations: &Incarnations) -> Vec<Visible<'_>> {
+    pub(crate) fn candidates(&self, history: &History) -> Vec<Visible<'_>> {
         let mut writes: Vec<_> = self.present().collect();
-        ordered::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(incarnations)));
+        ordered::sort_by_key(&mut writes, |write| std::cmp::Reverse(write.rank(history)));
         let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
         latest.into_iter().map(|write| self.visible_on(write)).collect()
     }
@@ -545,8 +533,8 @@ impl Scalar {
     }
 
     /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
-    pub(crate) fn claim(&self, incarnations: &Incarnations) -> Option<(u64, Dot)> {
-        let latest = self.latest(incarnations)?;
+    pub(crate) fn claim(&self, history: &History) -> Option<(u64, Dot)> {
+        let latest = self.latest(history)?;
         Some((latest.at >> CLOCK_BITS, latest.dot)).filter(|(epoch, _)| *epoch > 0)
     }
 

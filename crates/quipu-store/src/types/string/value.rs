@@ -4,7 +4,7 @@ use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::{ByteBuf, Bytes};
 
-use crate::causal::{Dot, Incarnations};
+use crate::causal::{Dot, History};
 
 /// Longest string, in bytes.
 pub(crate) const LONGEST: usize = 512 << 20;
@@ -167,8 +167,8 @@ impl Value {
 
 impl ScalarWrite {
     /// Orders concurrent writes by time, and then by author, so that all sites agree.
-    pub(crate) fn rank(&self, incarnations: &Incarnations) -> (u64, ReplicaId) {
-        (self.at, incarnations.id(self.dot.incarnation()))
+    pub(crate) fn rank(&self, history: &History) -> (u64, ReplicaId) {
+        (self.at, history.id(self.dot.incarnation()))
     }
 }
 

@@ -124,10 +124,10 @@ fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
 /// Returns the value that readers of a string see. Returns `None` for a counter.
 fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
     let Some(content) = store.get(key) else { return Some(Base::Empty) };
-    let dot = content.object()?.scalar.base(&store.incarnations)?;
+    let dot = content.object()?.scalar.base(&store.history)?;
     Some(match dot.incarnation() {
         incarnation if incarnation == store.me() => Base::Own(dot.number()),
-        incarnation => Base::Other(store.incarnations.id(incarnation), dot.number()),
+        incarnation => Base::Other(store.history.id(incarnation), dot.number()),
     })
 }
 
@@ -141,7 +141,7 @@ pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: b
 
 /// Returns the string under a key, for readers of its length or of a part.
 pub(crate) fn string_text<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Text<'a>>> {
-    Ok(store.of_kind(key, Kind::String)?.and_then(|content| content.text(&store.incarnations)))
+    Ok(store.of_kind(key, Kind::String)?.and_then(|content| content.text(&store.history)))
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use super::change::{FieldSum, SeenSum};
 use super::scalar_map::{ScalarMap, ScalarTable};
 use super::string::{Increments, Scalar, packed};
 use super::{ApplyContext, ENTRY, Older, Part, extrapolate};
-use crate::causal::{Author, Incarnation, Incarnations};
+use crate::causal::{Author, History, Incarnation};
 use crate::collections::block::ENTRIES;
 use crate::collections::{Block, Container, Either};
 use crate::number::Number;
@@ -189,7 +189,7 @@ impl SortedSet {
         change: &ScoreChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let ApplyContext { author, incarnations, mark, seed } = *cx;
+        let ApplyContext { author, history, mark, seed } = *cx;
         let is_whole = older.is_none();
         let mut edit = |set: &mut Self, member: &[u8], change: &dyn Fn(&mut Scalar)| {
             let Some((older, is_old)) = &mut older else { return set.change(member, seed, change) };
@@ -231,18 +231,18 @@ impl SortedSet {
             }
             ScoreChange::Free(increments) => {
                 for (member, (incarnation, last), total) in increments {
-                    if let Some(incarnation) = incarnations.find(*incarnation) {
+                    if let Some(incarnation) = history.find(*incarnation) {
                         edit(self, member, &|scalar| scalar.remove_increments(incarnation, *last, total));
                     }
                 }
             }
             ScoreChange::Fold { member, last, total, seen } => {
-                let Some(last) = incarnations.known_dot(*last) else { return };
+                let Some(last) = history.known_dot(*last) else { return };
                 let sums = seen.iter().filter_map(|SeenSum { incarnation, total }| {
-                    Some(SeenSum { incarnation: incarnations.find(*incarnation)?, total: total.clone() })
+                    Some(SeenSum { incarnation: history.find(*incarnation)?, total: total.clone() })
                 });
                 let sums: SmallVec<[SeenSum; 1]> = sums.collect();
-                edit(self, member, &|scalar| scalar.fold(author, last, total.clone(), &sums, incarnations));
+                edit(self, member, &|scalar| scalar.fold(author, last, total.clone(), &sums, history));
             }
         }
     }
@@ -270,18 +270,18 @@ impl Part for SortedSet {
         }
     }
 
-    fn encoding(&self, _: &Incarnations) -> &'static str {
+    fn encoding(&self, _: &History) -> &'static str {
         if self.is_small() { "listpack" } else { "skiplist" }
     }
 
-    fn memory(&self, _: &Incarnations, samples: usize) -> usize {
+    fn memory(&self, _: &History, samples: usize) -> usize {
         extrapolate(self.len(), self.range(0..samples).map(|(name, _)| 2 * ENTRY + name.len()))
     }
 
     #[cfg(test)]
-    fn dump(&self, incarnations: &Incarnations) -> String {
+    fn dump(&self, history: &History) -> String {
         let order: Vec<_> = self.range(0..usize::MAX).collect();
         assert!(order.is_sorted_by(|one, next| one.1 < next.1 || one.1 == next.1 && one.0 < next.0));
-        format!("{order:?} {}", self.dump_scalars(incarnations))
+        format!("{order:?} {}", self.dump_scalars(history))
     }
 }

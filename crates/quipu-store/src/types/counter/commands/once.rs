@@ -44,7 +44,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(format!("ERR this id was counted with {known}").into());
     }
-    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.incarnations));
+    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.history));
     let sum = whole_sum(visible.as_ref(), if known.is_some() { 0 } else { by }, ErrorReply::NOT_INTEGER)?;
     Ok((sum, Some(id).filter(|_| known.is_none())))
 }

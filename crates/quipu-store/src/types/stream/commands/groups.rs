@@ -60,7 +60,7 @@ pub(super) fn progress_with(store: &Store, stream: &Stream, group: &Group, new: 
 
 /// Replaces the indexes of incarnations by their ids, which all sites share.
 fn with_ids(store: &Store, numbers: BTreeMap<Incarnation, u64>) -> Vec<(ReplicaId, u64)> {
-    numbers.into_iter().map(|(incarnation, number)| (store.incarnations.id(incarnation), number)).collect()
+    numbers.into_iter().map(|(incarnation, number)| (store.history.id(incarnation), number)).collect()
 }
 
 pub(crate) fn text(name: &[u8]) -> String {

@@ -48,7 +48,7 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// Writes the seven fields with which both forms of `XINFO STREAM` begin.
 fn write_head(stream: &Stream, out: &mut dyn Output) {
-    let (added, removed) = stream.history();
+    let (added, removed) = stream.stats();
     let nodes = stream.len().div_ceil(STREAM_NODE);
     let fields: [(_, &dyn ToReply); _] = [
         ("length", &stream.len()),

@@ -29,7 +29,7 @@ fn position(text: &[u8]) -> Result<u32> {
 /// Returns a bit of a string, and the length of the string in bytes.
 fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
     let object = store.of_kind(key, Kind::String)?.and_then(Content::object);
-    if let Some(found) = object.and_then(|object| object.scalar.bit(at, &store.incarnations)) {
+    if let Some(found) = object.and_then(|object| object.scalar.bit(at, &store.history)) {
         return Ok(found);
     }
     let string = store.string(key)?.unwrap_or_default();
