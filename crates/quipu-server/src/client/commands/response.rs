@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use quipu_store::Output;
 
-use crate::net::writer::Writer;
+use crate::net::resp::Writer;
 
 /// The result of a handler. The error is the text of an error reply.
 pub(crate) type Result<T = Response> = std::result::Result<T, Cow<'static, str>>;
