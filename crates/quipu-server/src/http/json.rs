@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::ser::{Serialize, Serializer};
 
 /// The limit up to which JavaScript represents every integer.
-const EXACT: u64 = (1 << 53) - 1;
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 /// A text, or `{"base64": "/w=="}` for bytes that are no UTF-8.
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
@@ -90,7 +90,9 @@ impl From<i64> for Number {
 impl Serialize for Number {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match (self.0.parse::<i64>(), self.0.parse::<f64>()) {
-            (Ok(integer), _) if integer.unsigned_abs() <= EXACT => serializer.serialize_i64(integer),
+            (Ok(integer), _) if integer.unsigned_abs() <= MAX_SAFE_INTEGER => {
+                serializer.serialize_i64(integer)
+            }
             (Err(_), Ok(decimal)) if self.0.contains('.') && decimal.to_string() == self.0 => {
                 serializer.serialize_f64(decimal)
             }
@@ -119,7 +121,7 @@ impl Serialize for Score {
         #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
         if !self.0.is_finite() {
             serializer.serialize_str(&self.0.to_string())
-        } else if self.0.fract() == 0.0 && self.0.abs() <= EXACT as f64 {
+        } else if self.0.fract() == 0.0 && self.0.abs() <= MAX_SAFE_INTEGER as f64 {
             serializer.serialize_i64(self.0 as i64)
         } else {
             serializer.serialize_f64(self.0)
@@ -146,13 +148,15 @@ impl<'de> Deserialize<'de> for Object<Text> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(serde::Deserialize)]
         #[serde(untagged, expecting = "expected an object, or a list of pairs")]
-        enum Form {
+        enum ObjectForm {
             Object(std::collections::BTreeMap<String, Text>),
             Pairs(Vec<(Text, Text)>),
         }
-        Ok(Self(match Form::deserialize(deserializer)? {
-            Form::Object(map) => map.into_iter().map(|(name, value)| (Text(name.into()), value)).collect(),
-            Form::Pairs(pairs) => pairs,
+        Ok(Self(match ObjectForm::deserialize(deserializer)? {
+            ObjectForm::Object(map) => {
+                map.into_iter().map(|(name, value)| (Text(name.into()), value)).collect()
+            }
+            ObjectForm::Pairs(pairs) => pairs,
         }))
     }
 }

@@ -102,7 +102,7 @@ pub(crate) async fn listen(
 }
 
 impl HttpListener {
-    /// Accepts connections for ever.
+    /// Accepts connections forever.
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let this = Rc::new(self);
         loop {
