@@ -309,7 +309,7 @@ impl Link {
         self.writing = bytes.capacity();
         let next = if bytes.len() >= room {
             AfterBatch::AwaitAck
-        } else if is_idle && !had_backlog && self.queues.is_empty() && self.subscribers.are_told() {
+        } else if is_idle && !had_backlog && self.queues.is_empty() && self.subscribers.are_sent() {
             AfterBatch::AwaitProgress
         } else {
             AfterBatch::Continue

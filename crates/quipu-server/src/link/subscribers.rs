@@ -1,6 +1,6 @@
 //! The numbers of subscribers at other sites, for `PUBLISH` and `PUBSUB NUMSUB`.
 //!
-//! Linked sites tell each other which numbers have changed, so a message needs no question.
+//! Linked sites send each other the numbers that have changed, so `PUBLISH` needs no round trip.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde_bytes::Bytes;
 use crate::pubsub::channels::Channels;
 
 /// The first format whose releases know [`Message::Subscribers`].
-const TOLD: u8 = 5;
+const FIRST_FORMAT: u8 = 5;
 
 /// Size at which a message is full, in bytes. A name counts some more than its length.
 const FULL: usize = 1 << 16;
@@ -27,29 +27,29 @@ pub(crate) struct Subscribers {
     theirs: BTreeMap<Name, u64>,
     /// The names whose number here has changed, each with true if the other site knows of no subscriber. `None` if that site runs
     /// an earlier release.
-    untold: Option<BTreeMap<Name, bool>>,
+    unsent: Option<BTreeMap<Name, bool>>,
 }
 
 impl Subscribers {
     /// Returns the state of a new link to a site that reads formats up to `newest`.
     pub(crate) fn new(channels: &Channels, newest: u8) -> Self {
         let names = channels.all().map(|(is_pattern, name)| ((is_pattern, name.to_vec()), true));
-        let untold = (newest >= TOLD).then(|| ordered::collect(names));
-        Self { theirs: BTreeMap::new(), untold }
+        let unsent = (newest >= FIRST_FORMAT).then(|| ordered::collect(names));
+        Self { theirs: BTreeMap::new(), unsent }
     }
 
     /// Returns true if the other site knows all numbers.
-    pub(crate) fn are_told(&self) -> bool {
-        self.untold.as_ref().is_none_or(BTreeMap::is_empty)
+    pub(crate) fn are_sent(&self) -> bool {
+        self.unsent.as_ref().is_none_or(BTreeMap::is_empty)
     }
 
     /// Returns the next message with changed numbers, if there are any.
     pub(crate) fn message(&mut self, channels: &Channels) -> Option<Vec<u8>> {
-        let untold = self.untold.as_mut().filter(|untold| !untold.is_empty())?;
+        let unsent = self.unsent.as_mut().filter(|unsent| !unsent.is_empty())?;
         let mut names = Vec::new();
         let mut size = 0;
         while size < FULL
-            && let Some((name, _)) = untold.pop_first()
+            && let Some((name, _)) = unsent.pop_first()
         {
             size += NAME + name.1.len();
             names.push(name);
@@ -72,12 +72,12 @@ impl Subscribers {
 
     /// Returns true unless the other site is known to have no subscriber of a channel.
     pub(crate) fn may_receive(&self, channel: &[u8]) -> bool {
-        self.untold.is_none() || self.receivers_of(channel) > 0
+        self.unsent.is_none() || self.receivers_of(channel) > 0
     }
 
     /// Frees what is not needed after the link's end. The subscribers of a site that `is_gone` miss nothing.
     pub(crate) fn end(&mut self, is_gone: bool) {
-        self.untold = None;
+        self.unsent = None;
         if is_gone {
             self.theirs.clear();
         }
@@ -85,12 +85,12 @@ impl Subscribers {
 
     /// Notes that the number of subscribers here has grown or shrunk by one, to `number`.
     pub(crate) fn note(&mut self, is_pattern: bool, name: &[u8], number: usize, has_grown: bool) {
-        let Some(untold) = &mut self.untold else { return };
+        let Some(unsent) = &mut self.unsent else { return };
         // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
         let name = (is_pattern, name.to_vec());
-        let is_unknown = untold.remove(&name).unwrap_or(has_grown && number == 1);
+        let is_unknown = unsent.remove(&name).unwrap_or(has_grown && number == 1);
         if number > 0 || !is_unknown {
-            untold.insert(name, is_unknown);
+            unsent.insert(name, is_unknown);
         }
     }
 

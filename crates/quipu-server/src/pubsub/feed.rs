@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_feed_holds_publishers_and_a_stalled_one_drops_and_tells() {
+    fn a_full_feed_holds_publishers_and_a_stalled_one_drops_and_reports() {
         let feed = Feed::default();
         let channels = Channels::default();
         let payload = vec![0; FULL / 2];

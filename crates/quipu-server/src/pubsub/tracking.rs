@@ -241,7 +241,7 @@ impl Tracking {
         self.changed.clear();
     }
 
-    /// Tells a client, or the one that it has named, that keys have changed. `None` stands for all keys.
+    /// Sends an invalidation to a client, or to the target of its redirection. `None` stands for all keys.
     fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
         let Some(mode) = self.clients.get_mut(&client) else { return };
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());

@@ -71,11 +71,11 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
 pub(crate) async fn announce_now(server: &ServerHandle) {
     let session = server.borrow().shards.first().nats();
     if let Some(session) = session {
-        let told = async {
+        let flushed = async {
             announce(server, &session).await?;
             session.engine.client().flush().await.map_err(failed(FAILED))
         };
         // Otherwise the next notice tells them, or the silence of this server.
-        let _ = timeout(SHORT_TIMEOUT, told).await;
+        let _ = timeout(SHORT_TIMEOUT, flushed).await;
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Eviction {
     is_behind: bool,
     /// Wakes the task that goes on.
     wake: Rc<Notify>,
-    /// The time at which the operator was told that memory is full.
+    /// The time at which the latest warning about full memory was logged.
     warned: Option<u64>,
     /// Other threads hold clones of this while they free large removed content.
     freeing: Arc<()>,

@@ -69,7 +69,7 @@ impl Shard {
         }
     }
 
-    /// Tells tracking clients which of their keys have changed. `author` is the client that has made the latest changes.
+    /// Invalidates the changed keys of tracking clients. `author` is the client that has made the latest changes.
     #[inline]
     pub(crate) fn invalidate(&mut self, global: &mut Global, author: Option<u64>) {
         global.tracking.invalidate(&mut self.site.store, &global.clients, author);

@@ -50,7 +50,7 @@ impl Shard {
         total(channels.subscribers_of(false, channel), others)
     }
 
-    /// Tells the linked sites that the number of subscribers here has grown or shrunk by one.
+    /// Notes for the linked sites that the number of subscribers here has grown or shrunk by one.
     pub(crate) fn note_subscribers(
         &mut self,
         channels: &Channels,
