@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use quipu_store::ordered;
 
-/// A server with the ranges that it serves. Servers tell it each other in this form.
+/// A server with the ranges that it serves. This is the content of its announcement.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) host: String,
@@ -43,7 +43,7 @@ struct KnownHolder {
 }
 
 impl Holders {
-    /// Notes what a server has said about itself.
+    /// Adds or replaces a server's announcement.
     pub(crate) fn hear(&mut self, holder: Holder, is_near: bool, heard: Option<u64>) {
         let place = |known: &KnownHolder| (!known.is_near, known.holder.address());
         self.0.retain(|known| known.holder.address() != holder.address());

@@ -29,7 +29,7 @@ pub(crate) struct Ranges {
     /// This server, as it describes itself to the others.
     me: Holder,
     map: Holders,
-    /// The time at which this server last heard its own notice. Without that, the silence of others says nothing.
+    /// The time at which this server last received its own announcement. Without that, the silence of others proves nothing.
     echo: u64,
     /// The ranges that this server should hold.
     wanted: BTreeSet<u16>,
@@ -85,13 +85,13 @@ impl Ranges {
         Range { number, count: self.me.count }
     }
 
-    /// Returns true if the notices of this server do not arrive.
+    /// Returns true if the announcements of this server do not arrive.
     pub(crate) fn is_unheard(&self) -> bool {
         steady() >= self.echo + SILENCE / 3
     }
 
-    /// Notes the ranges whose content this server has, and returns what it says about itself. Forgets the silent servers.
-    pub(crate) fn notice(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
+    /// Notes the ranges whose content this server has, and returns its announcement. Forgets the silent servers.
+    pub(crate) fn announce(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;
         self.me.held = held;
@@ -101,10 +101,10 @@ impl Ranges {
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
 
-    /// Notes what another server says about itself. Returns the number of ranges that it knows, if that is another one.
-    pub(crate) fn hear(&mut self, notice: &[u8], relay: &mut Relay) -> Option<u16> {
-        // A later release may say something else.
-        let holder = serde_json::from_slice::<Holder>(notice).ok()?;
+    /// Handles an announcement. Returns its sender's number of ranges, if that differs from this server's.
+    pub(crate) fn hear(&mut self, announcement: &[u8], relay: &mut Relay) -> Option<u16> {
+        // A later release may use another format.
+        let holder = serde_json::from_slice::<Holder>(announcement).ok()?;
         if holder.count != self.me.count {
             return Some(holder.count);
         }
@@ -134,7 +134,7 @@ impl Ranges {
         self.me.ranges.retain(|held| *held != range);
     }
 
-    /// Ends that. If this server still has the range, the next notice says so.
+    /// Ends the release of a range. If this server still has it, the next announcement includes it.
     pub(crate) fn end_move(&mut self, range: u16) {
         self.leaving.remove(&range);
         self.giving = None;

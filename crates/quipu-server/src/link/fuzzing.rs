@@ -27,7 +27,7 @@ pub(crate) fn feed_signals(mut bytes: &[u8]) {
             _ => {}
         }
     }
-    assert!(missed.take(|| 0).is_none_or(|notice| Signal::decode(&notice).is_some()));
+    assert!(missed.take(|| 0).is_none_or(|signal| Signal::decode(&signal).is_some()));
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ fn chunks_that_do_not_fit_are_refused() {
 }
 
 #[test]
-fn unacknowledged_messages_and_notices_count_as_missed() {
+fn unacknowledged_messages_and_signals_count_as_missed() {
     let mut queues = SendQueues::new(true);
     let mut missed = Missed::default();
     queues.push(Class::PubSub, published(b"acked", 1));

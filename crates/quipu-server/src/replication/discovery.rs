@@ -13,16 +13,16 @@ use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle};
 use crate::shard::Shard;
 
-/// Interval at which a server says that it is there.
+/// The interval between two announcements of a server.
 const EVERY: Duration = Duration::from_millis(500);
 
 const FAILED: &str = "cannot reach the other servers";
 
-/// Tells the others what this server holds, and hears the same of them. Of several shards, the first does it. The others step in
-/// while its notices do not arrive.
+/// Sends and receives announcements. Of several shards, the first one sends them. The others take over while these do not arrive.
 pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let Some(subject) = session.engine.directory() else { return Ok(()) };
-    let mut notices = session.engine.client().subscribe(subject.clone()).await.map_err(failed(FAILED))?;
+    let mut announcements =
+        session.engine.client().subscribe(subject.clone()).await.map_err(failed(FAILED))?;
     let mut ticks = interval(EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {
@@ -34,17 +34,17 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
             _ = ticks.tick() => if is_due(&shard.server().borrow()) {
                 announce(shard.server(), &session).await?;
             },
-            notice = notices.next() => {
-                let Some(notice) = notice else { return Ok(()) };
-                hear(&mut shard.server().borrow_mut(), &notice.payload);
+            announcement = announcements.next() => {
+                let Some(announcement) = announcement else { return Ok(()) };
+                hear(&mut shard.server().borrow_mut(), &announcement.payload);
             }
         }
     }
 }
 
-fn hear(server: &mut Server, notice: &[u8]) {
+fn hear(server: &mut Server, announcement: &[u8]) {
     if let Some(count) =
-        server.ranges.as_mut().and_then(|ranges| ranges.hear(notice, &mut server.global.relay))
+        server.ranges.as_mut().and_then(|ranges| ranges.hear(announcement, &mut server.global.relay))
     {
         let problem = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"
@@ -53,21 +53,26 @@ fn hear(server: &mut Server, notice: &[u8]) {
     }
 }
 
-/// Tells the others what this server holds. A shard without its content does not count yet.
+/// Announces the ranges of this server. A shard that lacks its data does not count yet.
 async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), NatsError> {
-    let notice = {
+    let announcement = {
         let mut server = server.borrow_mut();
         let whole = server.shards.iter().filter(|shard| shard.is_current()).map(Shard::range).collect();
         let held = server.shards.ranges();
-        server.ranges.as_mut().map(|ranges| ranges.notice(whole, held))
+        server.ranges.as_mut().map(|ranges| ranges.announce(whole, held))
     };
-    if let (Some(notice), Some(subject)) = (notice, session.engine.directory()) {
-        session.engine.client().publish(subject.clone(), notice.into()).await.map_err(failed(FAILED))?;
+    if let (Some(announcement), Some(subject)) = (announcement, session.engine.directory()) {
+        session
+            .engine
+            .client()
+            .publish(subject.clone(), announcement.into())
+            .await
+            .map_err(failed(FAILED))?;
     }
     Ok(())
 }
 
-/// Tells the others at once what this server holds.
+/// Announces the ranges of this server at once.
 pub(crate) async fn announce_now(server: &ServerHandle) {
     let session = server.borrow().shards.first().nats();
     if let Some(session) = session {
@@ -75,7 +80,7 @@ pub(crate) async fn announce_now(server: &ServerHandle) {
             announce(server, &session).await?;
             session.engine.client().flush().await.map_err(failed(FAILED))
         };
-        // Otherwise the next notice tells them, or the silence of this server.
+        // After a failure, the others learn it from the next announcement, or from this server's silence.
         let _ = timeout(SHORT_TIMEOUT, flushed).await;
     }
 }

@@ -46,7 +46,7 @@ pub(crate) async fn relay_all(server: ServerHandle) {
     }
 }
 
-/// Serves a route until its server has been gone for long. A connection is used also while the server's notices do not arrive.
+/// Serves a route until its server has been gone for long. A connection is used also while the server's announcements do not arrive.
 async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut known = steady();
