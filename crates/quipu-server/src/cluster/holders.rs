@@ -38,28 +38,28 @@ struct KnownHolder {
     holder: Holder,
     /// True if it is on the same machine as this server.
     is_near: bool,
-    /// The time of the latest heartbeat. `None` if the server gives none.
-    heard: Option<u64>,
+    /// The time of the latest announcement. `None` if the server sends none.
+    last_seen: Option<u64>,
 }
 
 impl Holders {
     /// Adds or replaces a server's announcement.
-    pub(crate) fn hear(&mut self, holder: Holder, is_near: bool, heard: Option<u64>) {
+    pub(crate) fn update(&mut self, holder: Holder, is_near: bool, last_seen: Option<u64>) {
         let place = |known: &KnownHolder| (!known.is_near, known.holder.address());
         self.0.retain(|known| known.holder.address() != holder.address());
-        self.0.push(KnownHolder { holder, is_near, heard });
+        self.0.push(KnownHolder { holder, is_near, last_seen });
         // Those on other machines are in the same order everywhere.
         ordered::sort_by_key(&mut self.0, place);
     }
 
     /// Forgets the servers that were silent since a time.
     pub(crate) fn forget_silent(&mut self, since: u64) {
-        self.0.retain(|known| known.heard.is_none_or(|heard| heard >= since));
+        self.0.retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
     }
 
-    /// Takes all known servers for alive. While nothing can be heard, silence says nothing.
+    /// Treats all known servers as alive at this time.
     pub(crate) fn refresh(&mut self, now: u64) {
-        self.0.iter_mut().filter_map(|known| known.heard.as_mut()).for_each(|heard| *heard = now);
+        self.0.iter_mut().filter_map(|known| known.last_seen.as_mut()).for_each(|last_seen| *last_seen = now);
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
@@ -86,16 +86,16 @@ mod tests {
         let hosts = |map: &Holders, range| {
             map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ")
         };
-        map.hear(holder("oslo", &[1]), false, Some(5));
-        map.hear(holder("paris", &[1, 2]), true, Some(1));
-        map.hear(holder("berlin", &[0, 1]), false, Some(9));
-        map.hear(holder("tokyo", &[0]), false, None);
+        map.update(holder("oslo", &[1]), false, Some(5));
+        map.update(holder("paris", &[1, 2]), true, Some(1));
+        map.update(holder("berlin", &[0, 1]), false, Some(9));
+        map.update(holder("tokyo", &[0]), false, None);
         assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "paris berlin oslo"]);
         map.forget_silent(5);
         assert_eq!(hosts(&map, 1), "berlin oslo");
         map.refresh(20);
         map.forget_silent(20);
-        map.hear(holder("oslo", &[]), false, Some(21));
+        map.update(holder("oslo", &[]), false, Some(21));
         assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "berlin"]);
     }
 }

@@ -68,7 +68,7 @@ impl Ranges {
             if place != holding.place {
                 relay.add(neighbour.address());
             }
-            map.hear(neighbour, true, (!is_silent).then(steady));
+            map.update(neighbour, true, (!is_silent).then(steady));
         }
         Self {
             me,
@@ -86,7 +86,7 @@ impl Ranges {
     }
 
     /// Returns true if the announcements of this server do not arrive.
-    pub(crate) fn is_unheard(&self) -> bool {
+    pub(crate) fn lacks_echo(&self) -> bool {
         steady() >= self.echo + SILENCE / 3
     }
 
@@ -95,29 +95,29 @@ impl Ranges {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;
         self.me.held = held;
-        self.map.hear(self.me.clone(), true, None);
+        self.map.update(self.me.clone(), true, None);
         self.map.forget_silent(self.echo.saturating_sub(SILENCE));
         // Texts and numbers can always be written.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
 
     /// Handles an announcement. Returns its sender's number of ranges, if that differs from this server's.
-    pub(crate) fn hear(&mut self, announcement: &[u8], relay: &mut Relay) -> Option<u16> {
+    pub(crate) fn receive(&mut self, announcement: &[u8], relay: &mut Relay) -> Option<u16> {
         // A later release may use another format.
         let holder = serde_json::from_slice::<Holder>(announcement).ok()?;
         if holder.count != self.me.count {
             return Some(holder.count);
         }
         if holder.address() == self.me.address() {
-            // While no announcement arrived, the silence of the others said nothing.
-            if self.is_unheard() {
+            // While no announcement arrived, the silence of the others proved nothing.
+            if self.lacks_echo() {
                 self.map.refresh(steady());
             }
             self.echo = steady();
         } else {
             let is_near = holder.host == self.me.host;
             relay.add(holder.address());
-            self.map.hear(holder, is_near, Some(steady()));
+            self.map.update(holder, is_near, Some(steady()));
         }
         None
     }

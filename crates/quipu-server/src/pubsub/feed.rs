@@ -29,7 +29,7 @@ pub(crate) struct Feed {
     /// True while the connection is down.
     is_stalled: Cell<bool>,
     /// True if nobody is known to listen, so that dropped messages do not count.
-    is_unheard: Cell<bool>,
+    lacks_receiver: Cell<bool>,
     wake: Notify,
 }
 
@@ -83,7 +83,7 @@ impl Feed {
     pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
         let is_published = self.missed.borrow_mut().note_undelivered(message, steady()).is_some();
 
-        channels.count_dropped(u64::from(is_published && !self.is_unheard.get()));
+        channels.count_dropped(u64::from(is_published && !self.lacks_receiver.get()));
         self.wake.notify_one();
     }
 
@@ -99,7 +99,7 @@ impl Feed {
 
     /// Notes whether a receiver is known to listen.
     pub(crate) fn set_has_receiver(&self, has_receiver: bool) {
-        self.is_unheard.set(!has_receiver);
+        self.lacks_receiver.set(!has_receiver);
     }
 
     /// Notes that there is a connection.

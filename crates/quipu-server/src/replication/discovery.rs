@@ -27,7 +27,7 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {
         server.shards.first().range() == shard.range()
-            || server.ranges.as_ref().is_some_and(Ranges::is_unheard)
+            || server.ranges.as_ref().is_some_and(Ranges::lacks_echo)
     };
     loop {
         tokio::select! {
@@ -36,15 +36,15 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
             },
             announcement = announcements.next() => {
                 let Some(announcement) = announcement else { return Ok(()) };
-                hear(&mut shard.server().borrow_mut(), &announcement.payload);
+                receive(&mut shard.server().borrow_mut(), &announcement.payload);
             }
         }
     }
 }
 
-fn hear(server: &mut Server, announcement: &[u8]) {
+fn receive(server: &mut Server, announcement: &[u8]) {
     if let Some(count) =
-        server.ranges.as_mut().and_then(|ranges| ranges.hear(announcement, &mut server.global.relay))
+        server.ranges.as_mut().and_then(|ranges| ranges.receive(announcement, &mut server.global.relay))
     {
         let problem = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"

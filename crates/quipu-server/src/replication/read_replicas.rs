@@ -82,7 +82,7 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
         let messages = feed.take(sender.limit);
         let waiting = feed.len();
         let format = shard.get()?.site.store.format();
-        let is_heard = if format >= BATCHES {
+        let has_receiver = if format >= BATCHES {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
             let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();
@@ -91,9 +91,9 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
             }
             sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
         };
-        feed.set_has_receiver(is_heard);
+        feed.set_has_receiver(has_receiver);
         // Messages that are older than every read replica's subscription need not be sent.
-        for _ in 0..if is_heard { messages.len() } else { waiting } {
+        for _ in 0..if has_receiver { messages.len() } else { waiting } {
             feed.acknowledge();
         }
     }
@@ -124,7 +124,7 @@ impl BatchSender<'_> {
         let engine = &self.session.engine;
         let begin = steady();
         let size: usize = messages.iter().map(Vec::len).sum();
-        let is_heard = engine.traffic().wait(self.confirm(engine.client(), messages)).await?;
+        let has_receiver = engine.traffic().wait(self.confirm(engine.client(), messages)).await?;
         engine.traffic().confirm(size);
         let time = steady() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
@@ -133,13 +133,13 @@ impl BatchSender<'_> {
         } else if time <= self.min_round_trip + MAX_DELAY / 2 && size >= self.limit / 2 {
             self.limit = MAX_BATCH.min(2 * self.limit);
         }
-        Ok(is_heard)
+        Ok(has_receiver)
     }
 
     /// NATS handles the messages of a connection in order, so one to this site's inbox confirms all earlier ones.
     async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
         let count = messages.len();
-        let mut unheard = 0;
+        let mut unreceived = 0;
         for message in messages {
             let sent = client.publish_with_reply(subject(self.session), self.inbox.clone(), message.into());
             sent.await.map_err(failed(FAILED))?;
@@ -147,9 +147,9 @@ impl BatchSender<'_> {
         client.publish(self.inbox.clone(), Vec::new().into()).await.map_err(failed(FAILED))?;
         while let Some(reply) = self.replies.next().await {
             if reply.status != Some(StatusCode::NO_RESPONDERS) {
-                return Ok(unheard == 0 || unheard < count);
+                return Ok(unreceived == 0 || unreceived < count);
             }
-            unheard += 1;
+            unreceived += 1;
         }
         Err(NatsError::new(FAILED).of_kind(FailureKind::Transient))
     }
@@ -161,7 +161,7 @@ struct Publisher {
     next: Option<u64>,
     /// The first parts of a large message, and the time of the latest one.
     partial: Vec<u8>,
-    heard: u64,
+    last_part: u64,
 }
 
 impl Publisher {
@@ -170,7 +170,7 @@ impl Publisher {
         let is_next = self.next.is_none_or(|next| [0, next].contains(&batch.number));
         let is_whole = is_next && batch.is_first == self.partial.is_empty();
         self.next = Some(batch.number + 1);
-        self.heard = now;
+        self.last_part = now;
         let fits = self.partial.len() + batch.bytes.len() <= MAX_MESSAGE;
         if !is_whole || !fits {
             self.partial = Vec::new();
@@ -205,7 +205,7 @@ pub(crate) async fn receive_all(
             continue;
         };
         let count = sources.len();
-        sources.retain(|_, source| source.partial.is_empty() || now < source.heard + PART_TIMEOUT);
+        sources.retain(|_, source| source.partial.is_empty() || now < source.last_part + PART_TIMEOUT);
         let has_timed_out = sources.len() < count;
         let (is_whole, content) = sources.entry(batch.site.to_owned()).or_default().add(&batch, now);
         if has_timed_out || !is_whole {

@@ -70,8 +70,8 @@ impl HomeHealth {
         let is_writable = !wal.disk().has_problem();
         let homes = site.home_states().into_iter().filter(|_| is_member).map(|(name, state)| {
             // A site does not read its links while it cannot write, so silence means nothing.
-            let is_unheard = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
-            let state = if is_unheard { HomeState::Up } else { state };
+            let is_unread = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
+            let state = if is_unread { HomeState::Up } else { state };
             (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
         });
         self.homes = ordered::collect(homes);
