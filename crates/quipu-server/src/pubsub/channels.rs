@@ -23,7 +23,7 @@ struct Subscriber {
     /// The linked sites that have sent it messages.
     sources: RefCell<Vec<NodeName>>,
     /// True if it may have missed a message. It gets no later ones until its connection is closed.
-    is_cut: Cell<bool>,
+    is_killed: Cell<bool>,
 }
 
 /// The subscribers of each channel and pattern.
@@ -53,14 +53,14 @@ impl Channels {
                     channel: Rc::clone(channel),
                     payload: Rc::clone(payload),
                 };
-                if !subscriber.is_cut.get() && subscriber.client.send(message) {
+                if !subscriber.is_killed.get() && subscriber.client.send(message) {
                     let mut sources = subscriber.sources.borrow_mut();
                     let new = source.filter(|source| !sources.contains(source));
                     sources.extend(new);
                     receivers += 1;
                 } else {
                     self.count_dropped(1);
-                    self.cut(subscriber);
+                    self.kill(subscriber);
                 }
             }
         }
@@ -80,10 +80,12 @@ impl Channels {
     /// Disconnects the subscribers of a channel, or of all, that have missed a message at a time of the steady clock.
     fn disconnect(&self, channel: Option<&[u8]>, time: u64) {
         let has_missed = |subscriber: &&Subscriber| subscriber.since <= time;
-        let cut = |subscriber| self.cut(subscriber);
+        let kill = |subscriber| self.kill(subscriber);
         match channel {
-            Some(channel) => self.matching(channel).flat_map(|(_, all)| all).filter(has_missed).for_each(cut),
-            None => self.everyone().filter(has_missed).for_each(cut),
+            Some(channel) => {
+                self.matching(channel).flat_map(|(_, all)| all).filter(has_missed).for_each(kill)
+            }
+            None => self.everyone().filter(has_missed).for_each(kill),
         }
     }
 
@@ -118,14 +120,14 @@ impl Channels {
         for subscriber in self.everyone() {
             let mut sources = subscriber.sources.borrow_mut();
             if is_broken && sources.contains(&source) {
-                self.cut(subscriber);
+                self.kill(subscriber);
             }
             sources.retain(|other| *other != source);
         }
     }
 
-    fn cut(&self, subscriber: &Subscriber) {
-        if !subscriber.is_cut.replace(true) {
+    fn kill(&self, subscriber: &Subscriber) {
+        if !subscriber.is_killed.replace(true) {
             self.disconnected.update(|disconnected| disconnected + 1);
             subscriber.client.kill();
         }
@@ -210,8 +212,12 @@ impl Subscriptions {
         if is_new {
             self.bytes += subscription_size(name);
             let client = Rc::clone(client);
-            let subscriber =
-                Subscriber { client, since: steady(), sources: RefCell::default(), is_cut: Cell::new(false) };
+            let subscriber = Subscriber {
+                client,
+                since: steady(),
+                sources: RefCell::default(),
+                is_killed: Cell::new(false),
+            };
             channels.tables[usize::from(is_pattern)].entry(name.to_vec()).or_default().push(subscriber);
         }
         is_new
