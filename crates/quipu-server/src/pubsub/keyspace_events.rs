@@ -51,13 +51,13 @@ impl Events {
 }
 
 /// The state of a command's keys before it runs.
-pub(crate) struct Before {
-    keys: Vec<KeyBefore>,
+pub(crate) struct KeyStates {
+    keys: Vec<KeyState>,
     /// True for `SET` with `KEEPTTL`.
     keeps_expiry: bool,
 }
 
-struct KeyBefore {
+struct KeyState {
     name: Vec<u8>,
     /// The class and name of the event that the command causes.
     event: Option<(char, &'static str)>,
@@ -76,12 +76,12 @@ pub(crate) struct Notifier<'a> {
 
 impl Notifier<'_> {
     /// Notes the state of the keys that a command may change.
-    pub(crate) fn before(&mut self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> Before {
+    pub(crate) fn observe(&mut self, database: Database, command: &CommandSpec, args: &[&[u8]]) -> KeyStates {
         let names = command.keys_of(args).into_iter().map(|key| database.name_of(key).into_owned());
         let mut names: Vec<_> = names.collect();
         let mut known = BTreeSet::new();
         names.retain(|name| known.insert(name.clone()));
-        let key = |(position, name): (usize, Vec<u8>)| KeyBefore {
+        let key = |(position, name): (usize, Vec<u8>)| KeyState {
             event: command.event_of(&args[1..], position),
             changes: self.store.watches.watch(&name),
             was_there: self.store.has(&name),
@@ -94,12 +94,12 @@ impl Notifier<'_> {
             // Redis reports the destination first.
             keys.reverse();
         }
-        Before { keys, keeps_expiry }
+        KeyStates { keys, keeps_expiry }
     }
 
     /// Publishes the events of a command that has run.
-    pub(crate) fn report(&mut self, before: Before) {
-        for KeyBefore { name, event, changes, was_there, counts } in before.keys {
+    pub(crate) fn report(&mut self, before: KeyStates) {
+        for KeyState { name, event, changes, was_there, counts } in before.keys {
             let is_changed = self.store.watches.changes_of(&name) != changes;
             self.store.watches.unwatch(&name);
             if !is_changed {

@@ -43,7 +43,7 @@ impl Shard {
         let before = (command.writes && global.events.is_on()).then(|| {
             // The command can replace a key that has just expired.
             self.report_expired(global);
-            global.notifier(&mut self.site.store).before(database, command, args)
+            global.notifier(&mut self.site.store).observe(database, command, args)
         });
         let result = act(&mut self.site);
         if let Some(before) = before {
