@@ -60,8 +60,16 @@ pub(crate) fn open(
     notes: &mut Vec<String>,
 ) -> Result<(Shard, OpenedShard), StartError> {
     let directory = config.directory(range);
-    let Recovered { mut content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes: found } =
-        recover(config, &directory, fastrand::u64(..))?;
+    let Recovered {
+        mut content,
+        wal,
+        site: name,
+        previous_name,
+        lock,
+        has_open_metrics,
+        is_behind,
+        notes: found,
+    } = recover(config, &directory, fastrand::u64(..))?;
     notes.extend(found);
     let failed = |error| StartError::Data(directory.clone(), error);
     notes.extend(content.store.check_starts().map_err(std::io::Error::other).map_err(failed)?);
@@ -72,35 +80,35 @@ pub(crate) fn open(
     content.store.set_policy(config.policy, config.samples);
     content.store.remember_ids(1000 * config.remember_ids);
     let is_new = content.store.version() == VersionVector::default();
-    let mut machine = Site::open(content, settings(config, port, &site), fastrand::u64(..));
+    let mut site = Site::open(content, settings(config, port, &name), fastrand::u64(..));
     // Sites can have joined since the backup.
-    let is_restored = is_behind && !is_new && !machine.is_loading() && config.shared_log.is_none();
-    let leaves = config.alone && (is_restored || machine.members().len() > 1);
+    let is_restored = is_behind && !is_new && !site.is_loading() && config.shared_log.is_none();
+    let leaves = config.alone && (is_restored || site.members().len() > 1);
     if leaves {
-        machine.leave(fastrand::u64(1..));
+        site.leave(fastrand::u64(1..));
     }
     let renamed = previous_name.filter(|previous_name| {
-        let was_member = machine.members().contains_key(NodeName::new(previous_name).as_str());
+        let was_member = site.members().contains_key(NodeName::new(previous_name).as_str());
         if was_member && config.previous_site == PreviousSite::StaysWithWarning {
             notes.push(format!(
-                "the data directory belongs to {previous_name}, which stays a member: --rename replaces it with {site}, --beside keeps both"
+                "the data directory belongs to {previous_name}, which stays a member: --rename replaces it with {name}, --beside keeps both"
             ));
         }
         config.previous_site == PreviousSite::Leaves
     });
     if let Some(previous_name) = &renamed {
         // It is not linked yet.
-        let _ = machine.forget(previous_name);
+        let _ = site.forget(previous_name);
     }
-    if is_new && !machine.is_loading() {
+    if is_new && !site.is_loading() {
         // The founder of a cluster lacks nothing.
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind && !leaves {
-        machine.note_behind();
+        site.note_behind();
     }
-    machine.set_time(clock::now());
+    site.set_time(clock::now());
     let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
-    let (shard, effects) = Shard::new(range, directory, lock, machine, wal, logger);
+    let (shard, effects) = Shard::new(range, directory, lock, site, wal, logger);
     Ok((shard, OpenedShard { range, effects, is_renamed: renamed.is_some(), has_open_metrics }))
 }
 
@@ -119,7 +127,7 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     server.load_new_users(opened.range).map_err(StartError::Users)
 }
 
-/// Returns the settings of the site's machine.
+/// Returns the settings of the site.
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
     Settings {

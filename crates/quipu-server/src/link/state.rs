@@ -26,7 +26,7 @@ pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const BATCH: usize = 256 << 10;
 
 /// The maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link ends, and the next one repeats what
-/// is still needed. Large messages need no such limit, because the site's machine makes them only for an empty queue.
+/// is still needed. Large messages need no such limit, because the site makes them only for an empty queue.
 const MAX_SMALL: usize = 32 << 20;
 
 /// The memory of the request queue from which periodic messages are skipped, in bytes.
@@ -58,7 +58,7 @@ pub(crate) struct Link {
     /// The number of bytes processed since the handshake, and that number in the latest acknowledgement.
     received: u64,
     acknowledged: u64,
-    /// The time of the latest offer of room to the site's machine.
+    /// The time of the latest offer of room to the site.
     offered: u64,
     /// Wakes the task that writes.
     wake: Rc<Notify>,

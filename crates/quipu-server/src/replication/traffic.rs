@@ -40,7 +40,7 @@ impl WriteBatch {
     }
 }
 
-/// Offers room to the site's machine, and sends the queued messages.
+/// Offers room to the site, and sends the queued messages.
 pub(crate) async fn write_all(
     shard: &ShardHandle,
     writer: &mut (impl AsyncWrite + Unpin),
@@ -81,7 +81,7 @@ pub(crate) async fn write_all(
     }
 }
 
-/// Receives messages, and passes them to the site's machine or to subscribers.
+/// Receives messages, and passes them to the site or to subscribers.
 pub(crate) async fn read_all(
     shard: &ShardHandle,
     reader: &mut (impl AsyncRead + Unpin),
