@@ -16,7 +16,7 @@ use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
 use crate::{StartError, clock};
 
-/// Minimum growth of the log, in bytes, after which a snapshot of the content is made.
+/// Minimum growth of the WAL, in bytes, after which a snapshot of the content is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
 
 /// Minimum time between the beginnings of two snapshots, in milliseconds.

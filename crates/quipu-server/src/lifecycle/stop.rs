@@ -35,7 +35,7 @@ const HAND_OVER: Duration = Duration::from_secs(10);
 /// Longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the log that all sites share.
+/// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the shared log.
 const LEAVING: Duration = Duration::from_secs(5);
 
 /// Time without a command after which no client is left.

@@ -29,7 +29,7 @@ pub(crate) struct Outgoing {
     bytes: RefCell<Vec<u8>>,
     /// The number of `bytes` that were sent. Removing them after each write would move a large reply again and again.
     sent: Cell<usize>,
-    /// Number of logs that the bytes wait for.
+    /// The number of WALs that the bytes wait for.
     holds: Cell<usize>,
     released: Notify,
     client: Rc<Client>,
@@ -82,7 +82,7 @@ impl Outgoing {
         self.holds.get() == 0 && self.bytes.borrow().is_empty() && self.socket.is_flushed()
     }
 
-    /// Waits until the replies no longer wait for the log.
+    /// Waits until the replies no longer wait for the WAL.
     pub(crate) async fn released(&self) {
         while self.holds.get() > 0 {
             self.released.notified().await;
@@ -137,7 +137,7 @@ impl Outgoing {
         self.holds.update(|holds| holds + 1);
     }
 
-    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait for several logs wait for
+    /// Sends what the operating system accepts, and leaves the rest to the connection's task. Bytes that wait for several WALs wait for
     /// the last call.
     pub(crate) fn release(&self) {
         self.holds.update(|holds| holds.saturating_sub(1));

@@ -52,7 +52,7 @@ pub(crate) enum Transport {
     /// A connection between the sites, which may be encrypted.
     Socket(Option<TlsSession>),
     /// The connections of both sites to the engine of the shared log. They are as safe as the operator has made them.
-    Log,
+    SharedLog,
 }
 
 impl Transport {
@@ -85,7 +85,7 @@ pub(crate) async fn accept(
     };
     let is_trusted = matches!(
         transport,
-        Transport::Log | Transport::Socket(Some(TlsSession { has_certificate: true, .. }))
+        Transport::SharedLog | Transport::Socket(Some(TlsSession { has_certificate: true, .. }))
     );
     if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
         let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
@@ -108,12 +108,13 @@ pub(crate) async fn accept(
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     let ours = shard.get()?.site.hello(fastrand::u128(..), Vec::new());
-    let on_log = SharedLog::parse(address);
-    if let Some((site, _)) = on_log.filter(|_| shard.global().config.shared_log.is_some()) {
+    let tunnel_address = SharedLog::parse(address);
+    if let Some((site, _)) = tunnel_address.filter(|_| shard.global().config.shared_log.is_some()) {
         let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
-        return greet(shard, address, (reader, writer), Transport::Log, &ours).await;
+        return greet(shard, address, (reader, writer), Transport::SharedLog, &ours).await;
     }
-    let (reader, mut writer) = connect(shard.server(), on_log.map_or(address, |(_, direct)| direct)).await?;
+    let (reader, mut writer) =
+        connect(shard.server(), tunnel_address.map_or(address, |(_, direct)| direct)).await?;
     let mut command = Writer::default();
     write_command(&mut command, &[COMMAND, &ours.encode()]);
     writer.write_all(&command.bytes).await?;
@@ -201,7 +202,7 @@ async fn run(
     let name = NodeName::new(&theirs.site);
     let begin = instant();
     let mut linked = shard.get()?.site.link(theirs);
-    if linked.is_err() && matches!(transport, Transport::Log) {
+    if linked.is_err() && matches!(transport, Transport::SharedLog) {
         // The link of an earlier process that was killed ends with the next heartbeat to it.
         sleep(3 * HEARTBEAT_INTERVAL).await;
         linked = shard.get()?.site.link(theirs);
@@ -271,7 +272,7 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
     }
 }
 
-/// Returns true if the error of a link through the shared log need not be logged: the log cannot be reached, which has its own
+/// Returns true if the error of a link through the shared log need not be logged: the shared log cannot be reached, which has its own
 /// message, the other site may not have noticed yet that it can, or the next attempt finds the reason.
 fn is_expected(shard: &Shard, error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe)

@@ -28,7 +28,7 @@ pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
 ) -> Result<(), ShardMoved> {
-    let Some(log) = shard.global().config.shared_log.clone() else { return Ok(()) };
+    let Some(shared_log) = shard.global().config.shared_log.clone() else { return Ok(()) };
     let mut session: Option<Rc<NatsSession>> = None;
     let mut was_down = false;
     spawn(offer_room(shard.clone()));
@@ -41,7 +41,7 @@ pub(crate) async fn serve(
                     sleep(SILENCE).await;
                 }
             }
-            session = Box::pin(begin(&shard, &log, was_down)).await?;
+            session = Box::pin(begin(&shard, &shared_log, was_down)).await?;
             was_down = true;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over()) {
             spawn_in(&shard, session, |shard, session| carry_out(shard, session, request));
@@ -70,13 +70,13 @@ async fn offer_room(shard: ShardHandle) -> Result<(), ShardMoved> {
 /// Connects to NATS, and starts the tasks of the session. Returns `None` if that fails.
 async fn begin(
     shard: &ShardHandle,
-    log: &SharedLog,
+    shared_log: &SharedLog,
     was_down: bool,
 ) -> Result<Option<Rc<NatsSession>>, ShardMoved> {
     let site = shard.get()?.site.name();
     let range = shard.global().config.range(shard.range());
     let connect = async {
-        let engine = Box::pin(Engine::connect(log, site, range)).await?;
+        let engine = Box::pin(Engine::connect(shared_log, site, range)).await?;
         let state = engine.state().await?;
         let removed = engine.removed().await?;
         Ok::<_, NatsError>((engine, state, removed))
@@ -93,7 +93,7 @@ async fn begin(
     let session = NatsSession::new(engine);
     shard.get()?.set_nats(&session);
     spawn_in(shard, &session, watch);
-    if log.only_reads {
+    if shared_log.only_reads {
         spawn_in(shard, &session, |shard, session| read_replicas::receive_all(shard, session, was_down));
     } else {
         spawn_in(shard, &session, tunnel::accept_all);

@@ -20,7 +20,7 @@ use crate::shard::global::Global;
 /// Minimum time between two small batches. Under load, fewer and larger messages cost less.
 const PACE: Duration = Duration::from_millis(2);
 
-/// Interval at which a link looks whether the log can be written again.
+/// Interval at which a link checks whether the WAL can be written again.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Maximum number of bytes that are received at a time.

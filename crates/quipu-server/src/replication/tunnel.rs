@@ -63,7 +63,7 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
     while let Some(call) = calls.next().await {
         let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
         let (Some(there), Some(reply)) = (there, call.reply) else {
-            // A server that only reads lacks a value. It gets that through the log.
+            // A read replica lacks a value, and gets it through the shared log.
             // It asks again if a script is running.
             if matches!(Message::decode(&call.payload), Some(Message::MissingValue(_)))
                 && !shard.global().has_script()
@@ -77,7 +77,7 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
         client.publish(reply, here.to_string().into()).await.map_err(failed(CANNOT_LINK))?;
         let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
         // The other end logs a problem.
-        spawn(handshake::accept(shard.clone(), reader, writer, Transport::Log, call.payload.to_vec()));
+        spawn(handshake::accept(shard.clone(), reader, writer, Transport::SharedLog, call.payload.to_vec()));
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::registry::client::Client;
 const FORMAT: u8 = 5;
 
 impl Server {
-    /// Returns the error if the client's user may not run a command, and notes it in the log.
+    /// Returns the error if the client's user may not run a command, and notes it in `ACL LOG`.
     #[inline]
     pub(crate) fn deny(
         &mut self,

@@ -13,7 +13,7 @@ use crate::storage::wal::FileWal;
 /// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
 const MAX_UNCOMMITTED: usize = 2 << 20;
 
-/// The size of the unsynced log, in bytes, from which writes wait for the disk: a quarter of `maxmemory`, within these bounds.
+/// The size of the unsynced WAL, in bytes, from which writes wait for the disk: a quarter of `maxmemory`, within these bounds.
 const MIN_UNSYNCED: u64 = 16 << 20;
 const MAX_UNSYNCED: u64 = 64 << 20;
 

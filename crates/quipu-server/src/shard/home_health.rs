@@ -39,9 +39,9 @@ enum Mark {
     /// The start may have left the mark.
     #[default]
     Inherited,
-    /// The mark is there because the log cannot be written.
+    /// The mark is there because the WAL cannot be written.
     Set,
-    /// The mark is removed once the log is synced up to this position.
+    /// The mark is removed once the WAL is synced up to this position.
     Until(u64),
     Removed,
 }
@@ -110,7 +110,7 @@ impl HomeHealth {
     }
 }
 
-/// Returns the status of a home, and its problem. `is_unwritable` is true if it is this site, and the log cannot be written.
+/// Returns the status of a home, and its problem. `is_unwritable` is true if it is this site, and the WAL cannot be written.
 fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str, Option<String>) {
     let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
     let (status, problem) = match state {

@@ -15,7 +15,7 @@ use crate::clock;
 /// The name of the file in the data directory.
 pub(crate) const NAME: &str = "dump.rdb";
 
-/// Bytes after which the file is synced. One long sync at its end would hold up those of the log.
+/// Bytes after which the file is synced. One long sync at its end would delay those of the WAL.
 const SYNC_AFTER: usize = 4 << 20;
 
 /// The saves since the start. They have numbers, beginning with 1.

@@ -15,7 +15,7 @@ pub(crate) struct MemoryUsage {
     pub(crate) clients: u64,
     /// Messages to other sites.
     pub(crate) links: u64,
-    /// Changes on their way to the log and to other sites.
+    /// Changes on their way to the WAL and to other sites.
     pub(crate) wal: u64,
     /// Memory that the system has given to the process.
     pub(crate) resident: u64,

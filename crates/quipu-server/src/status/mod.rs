@@ -65,7 +65,7 @@ pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
     Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
 }
 
-/// Returns the error reply that says why the server is not ready. The data of a read replica without its log can be of any age.
+/// Returns the error reply that says why the server is not ready. The data of a read replica without the shared log can be of any age.
 pub(crate) fn unreadiness(server: &Server) -> Option<String> {
     let shard = server.shards.first();
     let is_read_replica = shard.site.only_reads();
