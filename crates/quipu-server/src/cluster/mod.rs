@@ -36,7 +36,7 @@ pub(crate) struct Ranges {
     /// The ranges whose clients it sends to others.
     leaving: BTreeSet<u16>,
     /// The range that it gives up. No write is accepted there, even if the other server disappears: the directory is about to be removed.
-    giving: Option<u16>,
+    releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,
 }
@@ -76,7 +76,7 @@ impl Ranges {
             echo: steady(),
             wanted: ordered::collect(own),
             leaving: BTreeSet::new(),
-            giving: None,
+            releasing: None,
             tls_port: config.tls.port,
         }
     }
@@ -128,16 +128,16 @@ impl Ranges {
     }
 
     /// Sends clients with keys of a range to another server.
-    pub(crate) fn give_up(&mut self, range: u16) {
+    pub(crate) fn begin_release(&mut self, range: u16) {
         self.leaving.insert(range);
-        self.giving = Some(range);
+        self.releasing = Some(range);
         self.me.ranges.retain(|held| *held != range);
     }
 
     /// Ends the release of a range. If this server still has it, the next announcement includes it.
-    pub(crate) fn end_move(&mut self, range: u16) {
+    pub(crate) fn end_release(&mut self, range: u16) {
         self.leaving.remove(&range);
-        self.giving = None;
+        self.releasing = None;
     }
 
     /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
@@ -177,8 +177,8 @@ impl Ranges {
     }
 
     /// Returns the range that this server is giving up.
-    pub(crate) const fn giving(&self) -> Option<u16> {
-        self.giving
+    pub(crate) const fn releasing(&self) -> Option<u16> {
+        self.releasing
     }
 
     pub(crate) fn knows_server(&self, address: &str) -> bool {

@@ -43,7 +43,7 @@ impl Ranges {
         }
         match self.other_holder(range).map(|holder| self.node(holder, client)) {
             Some(Node { host, port, .. }) => Some(format!("MOVED {slot} {host}:{port}")),
-            None if is_here && self.giving != Some(range) => None,
+            None if is_here && self.releasing != Some(range) => None,
             None => Some("CLUSTERDOWN Hash slot not served".to_owned()),
         }
     }

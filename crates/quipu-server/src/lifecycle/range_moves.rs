@@ -30,8 +30,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
 enum RangeMove {
-    Take(u16),
-    Give(u16),
+    Acquire(u16),
+    Release(u16),
 }
 
 /// Takes and gives up ranges as the setting `hold` says. `tasks` are those of each shard.
@@ -43,7 +43,7 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, Join
         forget_gone(&mut server.borrow_mut());
         let next = next_move(&server.borrow());
         match next {
-            Some(RangeMove::Take(range)) => match open(&server, range) {
+            Some(RangeMove::Acquire(range)) => match open(&server, range) {
                 Ok(opened) => {
                     tasks.insert(range, spawn_movable(&server, opened));
                     catch_up(&ShardHandle::new(&server, range)).await;
@@ -53,11 +53,11 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, Join
                     change_ranges(&server, |ranges| ranges.cancel(range));
                 }
             },
-            Some(RangeMove::Give(range)) => {
-                change_ranges(&server, |ranges| ranges.give_up(range));
+            Some(RangeMove::Release(range)) => {
+                change_ranges(&server, |ranges| ranges.begin_release(range));
                 // Only this task removes shards, so the shard is there until it does.
-                _ = give(&ShardHandle::new(&server, range), &mut tasks).await;
-                change_ranges(&server, |ranges| ranges.end_move(range));
+                _ = release(&ShardHandle::new(&server, range), &mut tasks).await;
+                change_ranges(&server, |ranges| ranges.end_release(range));
             }
             None => {}
         }
@@ -94,10 +94,10 @@ fn forget_gone(server: &mut Server) {
 /// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
 fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
-    let take = ranges.wanted().iter().copied().find(|range| !shards.holds(*range)).map(RangeMove::Take);
+    let acquire = ranges.wanted().iter().copied().find(|range| !shards.holds(*range)).map(RangeMove::Acquire);
     let is_over = |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
-    let give = shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several());
-    take.or(give.map(RangeMove::Give))
+    let release = shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several());
+    acquire.or(release.map(RangeMove::Release))
 }
 
 /// Saves the ranges with which the next start begins.
@@ -137,11 +137,11 @@ async fn catch_up(shard: &ShardHandle) {
 }
 
 /// Gives up a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
-async fn give(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;
     wait_for_script(shard.server()).await;
-    if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_on(shard).await?) {
+    if !(is_drained && stop::give_stocks_away(shard).await? && stop::hand_over(shard).await?) {
         return Ok(());
     }
     // The shared log is not enough, because it can lose its end.

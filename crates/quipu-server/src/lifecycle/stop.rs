@@ -78,13 +78,13 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
 
 /// Moves the homes of a shard to a linked site, and waits until the linked sites and the shared log have all its changes. They can be
 /// results that clients there wait for, or elements that were put back. Returns false if the shared log lacks some.
-pub(super) async fn hand_on(shard: &ShardHandle) -> Result<bool, ShardMoved> {
-    let heir = shard.get()?.site.hand_over(clock::now());
+pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
+    let successor = shard.get()?.site.hand_over(clock::now());
     shard.with(Shard::commit)?;
     let end = shard.get()?.wal.end();
     let behind = |site: &Site| {
         let peers = site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
-        let awaited = peers.filter(|(name, _)| Some(*name) == heir || site.is_reachable(name.as_str()));
+        let awaited = peers.filter(|(name, _)| Some(*name) == successor || site.is_reachable(name.as_str()));
         awaited.map(|(name, _)| name.to_string()).collect::<Vec<_>>()
     };
     let mut is_over = |shard: &Shard, _: &Global| {
@@ -105,7 +105,7 @@ pub(super) async fn hand_on(shard: &ShardHandle) -> Result<bool, ShardMoved> {
 }
 
 /// Sends the clients to other servers that hold the same keys, and waits until they send no more commands. Returns false if they stay.
-async fn send_clients_away(server: &ServerHandle) -> bool {
+async fn redirect_clients(server: &ServerHandle) -> bool {
     if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
         return false;
     }
@@ -140,7 +140,7 @@ pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardM
 }
 
 /// Drains a shard of a server that stops, and passes its stocks, homes and changes on.
-async fn wind_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
+async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, ShardMoved> {
     if !drain(&shard, has_replacement).await? {
         let shard = shard.get()?;
         let count = shard.site.undrained_requests().count();
@@ -156,7 +156,7 @@ async fn wind_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
         sleep(QUIET).await;
     }
     shard.get()?.site.close_to_requests();
-    hand_on(&shard).await
+    hand_over(&shard).await
 }
 
 /// Ends all connections of clients once they have their replies.
@@ -228,7 +228,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
     server.borrow_mut().shards.iter_mut().for_each(load_orphans);
     let stop = Rc::clone(&server.borrow().stop);
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
-    let has_replacement = send_clients_away(server).await;
+    let has_replacement = redirect_clients(server).await;
     // What is acknowledged from now on could not reach the other sites any more.
     server.borrow_mut().global.pause.until_stop(false);
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
@@ -241,7 +241,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
         server.borrow().shards.ranges().into_iter().map(|range| ShardHandle::new(server, range)).collect();
     if !server.borrow().global.has_script() {
         let tasks: Vec<_> =
-            shards.iter().map(|shard| spawn(wind_down(shard.clone(), has_replacement))).collect();
+            shards.iter().map(|shard| spawn(shut_down(shard.clone(), has_replacement))).collect();
         for task in tasks {
             if let Err(error) = task.await {
                 server.borrow().global.logger.warn(format!("the stop is incomplete: {error}"));

@@ -16,19 +16,19 @@ pub(crate) type Merged = Vec<(ReplicaId, u64, u8)>;
 impl Server {
     /// Gives the latest users and functions to all shards, if those of one have changed.
     pub(crate) fn merge_shared(&mut self) {
-        let Some(giving) = self.ranges.as_ref().map(Ranges::giving) else { return };
+        let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else { return };
         if self.global.has_script() || self.merged == self.shared_state() {
             return;
         }
         let latest = self.revisions();
         for shard in
-            self.shards.iter_mut().filter(|shard| has_content(shard) && Some(shard.range()) != giving)
+            self.shards.iter_mut().filter(|shard| has_content(shard) && Some(shard.range()) != releasing)
         {
             quipu_store::apply_revisions(&mut shard.site.store, &latest);
             shard.request_commit();
         }
         self.read_users();
-        if giving.is_none() {
+        if releasing.is_none() {
             self.merged = self.shared_state();
         }
     }
