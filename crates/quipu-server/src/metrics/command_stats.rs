@@ -54,7 +54,7 @@ pub(crate) struct Calls {
     nanos: u64,
     refused: u64,
     failed: u64,
-    /// The timed calls by duration. Four ranges cover a doubling.
+    /// The timed calls by duration. Four buckets cover a doubling.
     durations: [u32; BUCKETS],
 }
 
@@ -122,8 +122,8 @@ impl CommandStats {
         calls.count = calls.count.max(1);
         calls.timed += 1;
         calls.nanos = calls.nanos.saturating_add(nanos);
-        let range = &mut calls.durations[range(nanos)];
-        *range = range.saturating_add(are_kept.into());
+        let bucket = &mut calls.durations[bucket(nanos)];
+        *bucket = bucket.saturating_add(are_kept.into());
     }
 
     /// Counts an error. `reply` begins with it.
@@ -202,8 +202,8 @@ impl Calls {
 
     /// Returns the number of timed calls that ended within some microseconds.
     pub(crate) fn within(&self, micros: f64) -> u64 {
-        let ranges = self.durations.iter().enumerate().filter(|(at, _)| end(*at) <= 1000.0 * micros);
-        ranges.map(|(_, count)| u64::from(*count)).sum()
+        let buckets = self.durations.iter().enumerate().filter(|(at, _)| end(*at) <= 1000.0 * micros);
+        buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
     /// Returns how many calls ended within 1, 2, 4 and so on microseconds, from the first of them to all. The number is estimated
@@ -235,8 +235,8 @@ impl Calls {
     }
 }
 
-/// Returns the range of a duration in nanoseconds.
-fn range(nanos: u64) -> usize {
+/// Returns the bucket of a duration in nanoseconds.
+fn bucket(nanos: u64) -> usize {
     if nanos < 4 {
         return usize::try_from(nanos).unwrap_or(0);
     }
@@ -244,10 +244,10 @@ fn range(nanos: u64) -> usize {
     (doublings * 4) as usize + (nanos >> (doublings - 2) & 3) as usize
 }
 
-/// Returns the end of a range in nanoseconds.
-fn end(range: usize) -> f64 {
-    let (doublings, quarter) = (range / 4, range % 4);
-    if range < 4 { range as f64 } else { (5 + quarter) as f64 * (doublings as f64 - 2.0).exp2() }
+/// Returns the end of a bucket in nanoseconds.
+fn end(bucket: usize) -> f64 {
+    let (doublings, quarter) = (bucket / 4, bucket % 4);
+    if bucket < 4 { bucket as f64 } else { (5 + quarter) as f64 * (doublings as f64 - 2.0).exp2() }
 }
 
 #[cfg(test)]
@@ -255,9 +255,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_at_most_a_quarter_below_the_end_of_its_range() {
+    fn a_duration_is_at_most_a_quarter_below_the_end_of_its_bucket() {
         for nanos in (0..5000).chain((0..60).map(|doublings| 1 << doublings)) {
-            let end = end(range(nanos));
+            let end = end(bucket(nanos));
             assert!(nanos as f64 <= end && end <= 1.25 * nanos as f64, "{nanos} ends at {end}");
         }
     }

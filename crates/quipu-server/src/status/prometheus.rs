@@ -35,7 +35,7 @@ fn is_local(address: &str) -> bool {
     address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback())
 }
 
-/// Number of ranges in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
+/// The number of buckets in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
 const BUCKETS: i32 = 11;
 
 /// Returns all metrics as text.
