@@ -22,7 +22,7 @@ use crate::slots::Range;
 use holders::{Holder, Holders};
 
 /// Time after which a silent server counts as gone, in milliseconds.
-const SILENCE: u64 = 3000;
+const FAILURE_TIMEOUT: u64 = 3000;
 
 /// The servers over which the keys are spread.
 pub(crate) struct Ranges {
@@ -87,7 +87,7 @@ impl Ranges {
 
     /// Returns true if the announcements of this server do not arrive.
     pub(crate) fn lacks_echo(&self) -> bool {
-        steady() >= self.echo + SILENCE / 3
+        steady() >= self.echo + FAILURE_TIMEOUT / 3
     }
 
     /// Notes the ranges whose content this server has, and returns its announcement. Forgets the silent servers.
@@ -96,7 +96,7 @@ impl Ranges {
         self.me.ranges = ranges;
         self.me.held = held;
         self.map.update(self.me.clone(), true, None);
-        self.map.forget_silent(self.echo.saturating_sub(SILENCE));
+        self.map.forget_silent(self.echo.saturating_sub(FAILURE_TIMEOUT));
         // Texts and numbers can always be written.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }

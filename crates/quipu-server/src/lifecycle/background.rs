@@ -20,22 +20,22 @@ use crate::small_map::SmallMap;
 use crate::tasks::{TICK, essential, spawn};
 
 /// A commit follows when clients were served this many times in a row without sending a command.
-const LOOKS: usize = 2;
+const QUIET_YIELDS: usize = 2;
 
 /// Maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
 const MAX_YIELDS: usize = 16;
 
 /// Number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
-const ENOUGH: u64 = 1000;
+const MAX_GROUP_COMMANDS: u64 = 1000;
 
 /// Size of the chunks in which the content is written; clients are served between them.
 const CHUNK: usize = 128 << 10;
 
 /// Maximum number of chunks that wait for the disk.
-const WAITING: usize = 8;
+const MAX_QUEUED_CHUNKS: usize = 8;
 
 /// Time after which the server looks again whether it can go on.
-const PAUSE: Duration = Duration::from_millis(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Interval at which the files of certificates are compared with what was read.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,7 +85,7 @@ async fn commit_all(shard: ShardHandle) -> Result<(), ShardMoved> {
             yield_now().await;
             let before = std::mem::replace(&mut commands, shard.global().counters.commands);
             quiet = if commands == before { quiet + 1 } else { 0 };
-            if quiet == LOOKS || commands.saturating_sub(first) >= ENOUGH {
+            if quiet == QUIET_YIELDS || commands.saturating_sub(first) >= MAX_GROUP_COMMANDS {
                 break;
             }
         }
@@ -124,7 +124,7 @@ async fn evict_all(shard: ShardHandle) -> Result<(), ShardMoved> {
     loop {
         wake.notified().await;
         if shard.with(|shard, global| shard.holds_eviction(global))? {
-            sleep(PAUSE).await;
+            sleep(RETRY_INTERVAL).await;
         } else {
             yield_now().await;
         }
@@ -152,7 +152,7 @@ async fn save_all(shard: ShardHandle) -> Result<(), ShardMoved> {
 
 async fn save(shard: &ShardHandle) -> io::Result<()> {
     let directory = shard.get()?.directory().to_owned();
-    let (sender, chunks) = sync_channel(WAITING);
+    let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
     let file = spawn_blocking(move || write_rdb(&directory, &chunks));
     loop {
         let chunk = shard.get()?.site.store.save_chunk(CHUNK);
@@ -165,7 +165,7 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
                 return file.await?;
             };
             chunk = same;
-            sleep(PAUSE).await;
+            sleep(RETRY_INTERVAL).await;
         }
         if is_last {
             return file.await?;

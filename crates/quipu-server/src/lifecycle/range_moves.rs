@@ -23,10 +23,10 @@ use crate::small_map::SmallMap;
 use crate::tasks::spawn;
 
 /// Interval at which the server looks for work, and whether something has ended.
-const LOOK: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Longest time for the site that takes a shard over.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
 enum RangeMove {
@@ -38,7 +38,7 @@ enum RangeMove {
 pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
         wait_for_script(&server).await;
         forget_gone(&mut server.borrow_mut());
         let next = next_move(&server.borrow());
@@ -72,7 +72,7 @@ fn change_ranges(server: &ServerHandle, change: impl FnOnce(&mut Ranges)) {
 async fn merge_all(server: ServerHandle) {
     loop {
         server.borrow_mut().merge_shared();
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -127,7 +127,7 @@ async fn catch_up(shard: &ShardHandle) {
         if !server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.wanted().contains(&shard.range())) {
             return;
         }
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
     }
     wait_for_script(server).await;
     server.borrow_mut().share_with(shard.range());
@@ -149,7 +149,7 @@ async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>)
     let mut is_taken_over = |shard: &Shard, _: &Global| {
         shard.site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end)
     };
-    if shard.poll_until(TIMEOUT, &mut is_taken_over).await {
+    if shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
         close(shard, tasks).await?;
     }
     Ok(())

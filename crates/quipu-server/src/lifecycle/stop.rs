@@ -30,22 +30,22 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longest time that a stop waits until the linked sites have its changes.
-const HAND_OVER: Duration = Duration::from_secs(10);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the shared log.
-const LEAVING: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time without a command after which no client is left.
-const QUIET: Duration = Duration::from_millis(300);
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// The file in a data directory with the requests that a stop could not drain.
 const ORPHANS: &str = "open-requests";
 
 /// Cells of keys that are searched for stocks without a break.
-const CELLS: u32 = 10_000;
+const CELLS_PER_TURN: u32 = 10_000;
 
 const UNDRAINED: &str = "the next start puts back the elements of pops, but other replies are lost";
 const STOCKS_STAY: &str =
@@ -90,7 +90,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut is_over = |shard: &Shard, _: &Global| {
         behind(&shard.site).is_empty() || shard.wal.disk().has_problem() || shard.site.is_loading()
     };
-    if !shard.poll_until(HAND_OVER, &mut is_over).await {
+    if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_over).await {
         let shard = shard.get()?;
         let names = behind(&shard.site).join(", ");
         shard.logger.warn(format!("the latest changes of this site have not reached {names}"));
@@ -100,7 +100,7 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
         (global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some())
             .then(|| shard.shared_log_lag())
     };
-    shard.poll_until(LEAVING, &mut |shard, global| lag(shard, global).unwrap_or(0) == 0).await;
+    shard.poll_until(STEP_TIMEOUT, &mut |shard, global| lag(shard, global).unwrap_or(0) == 0).await;
     shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
@@ -112,12 +112,12 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
     discovery::announce_now(server).await;
     let begin = clock::instant();
     let mut commands = u64::MAX;
-    while begin.elapsed() < LEAVING {
+    while begin.elapsed() < STEP_TIMEOUT {
         let now = server.borrow().global.counters.commands;
         if std::mem::replace(&mut commands, now) == now {
             break;
         }
-        sleep(QUIET).await;
+        sleep(QUIET_PERIOD).await;
     }
     true
 }
@@ -127,7 +127,7 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.store.keys.end() {
-        let cells = begin..begin.saturating_add(CELLS).min(shard.get()?.site.store.keys.end());
+        let cells = begin..begin.saturating_add(CELLS_PER_TURN).min(shard.get()?.site.store.keys.end());
         begin = cells.end;
         let are_given = shard.get()?.site.give_stocks_away(cells);
         shard.with(Shard::commit)?;
@@ -149,11 +149,11 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
     while has_replacement && !give_stocks_away(&shard).await? {
-        if begin.elapsed() >= LEAVING {
+        if begin.elapsed() >= STEP_TIMEOUT {
             shard.get()?.logger.warn(STOCKS_STAY);
             break;
         }
-        sleep(QUIET).await;
+        sleep(QUIET_PERIOD).await;
     }
     shard.get()?.site.close_to_requests();
     hand_over(&shard).await
@@ -236,7 +236,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
         let Server { global, tunables, .. } = &*server.borrow();
         !global.has_script() || global.script.busy(tunables.script_timeout).is_some()
     };
-    poll_until(LEAVING, &mut is_over).await;
+    poll_until(STEP_TIMEOUT, &mut is_over).await;
     let shards: Vec<_> =
         server.borrow().shards.ranges().into_iter().map(|range| ShardHandle::new(server, range)).collect();
     if !server.borrow().global.has_script() {

@@ -14,8 +14,8 @@ use crate::pubsub::channels::Channels;
 const FIRST_FORMAT: u8 = 5;
 
 /// Size at which a message is full, in bytes. A name counts some more than its length.
-const FULL: usize = 1 << 16;
-const NAME: usize = 64;
+const MAX_MESSAGE: usize = 1 << 16;
+const NAME_OVERHEAD: usize = 64;
 
 /// True for a pattern, and the name.
 type Name = (bool, Vec<u8>);
@@ -48,10 +48,10 @@ impl Subscribers {
         let unsent = self.unsent.as_mut().filter(|unsent| !unsent.is_empty())?;
         let mut names = Vec::new();
         let mut size = 0;
-        while size < FULL
+        while size < MAX_MESSAGE
             && let Some((name, _)) = unsent.pop_first()
         {
-            size += NAME + name.1.len();
+            size += NAME_OVERHEAD + name.1.len();
             names.push(name);
         }
         let number = |(is_pattern, name): &Name| channels.subscribers_of(*is_pattern, name) as u64;

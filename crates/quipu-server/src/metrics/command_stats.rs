@@ -7,14 +7,14 @@ use std::time::Duration;
 use quipu_store::CommandSpec;
 
 /// The number of a quick command's first calls that are all timed.
-const EARLY: u64 = 17;
+const WARM_UP_CALLS: u64 = 17;
 
 /// One call in so many is timed later. Reading the clock takes a tenth of the time of such a command. The number is prime, so that it
 /// does not match the pattern of a client that repeats the same commands.
-const TIMED: u64 = 61;
+const SAMPLE_INTERVAL: u64 = 61;
 
 /// Maximum number of kinds of errors that are counted.
-const ERRORS: usize = 128;
+const MAX_ERROR_CODES: usize = 128;
 /// The number of buckets in a histogram of durations.
 const BUCKETS: usize = 256;
 
@@ -68,7 +68,7 @@ impl CommandStats {
     #[inline]
     pub(crate) fn count(&mut self, command: &'static CommandSpec) -> bool {
         self.calls += 1;
-        let is_next = self.calls.is_multiple_of(TIMED);
+        let is_next = self.calls.is_multiple_of(SAMPLE_INTERVAL);
         if !is_next && self.latest.is_some_and(|latest| std::ptr::eq(latest, command)) {
             self.repeated += 1;
             return false;
@@ -81,7 +81,7 @@ impl CommandStats {
         self.settle();
         let calls = self.of(command);
         calls.count += 1;
-        let is_early = calls.count <= EARLY;
+        let is_early = calls.count <= WARM_UP_CALLS;
         self.latest = (!is_early).then_some(command);
         is_early
     }
@@ -129,10 +129,10 @@ impl CommandStats {
     /// Counts an error. `reply` begins with it.
     #[cold]
     pub(crate) fn note_error(&mut self, reply: &[u8]) {
-        let arg = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
-        let arg = String::from_utf8_lossy(arg).into_owned();
-        if self.errors.len() < ERRORS || self.errors.contains_key(&arg) {
-            *self.errors.entry(arg).or_default() += 1;
+        let code = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
+        let code = String::from_utf8_lossy(code).into_owned();
+        if self.errors.len() < MAX_ERROR_CODES || self.errors.contains_key(&code) {
+            *self.errors.entry(code).or_default() += 1;
         }
     }
 
@@ -169,7 +169,7 @@ impl CommandStats {
 
     /// Writes the section `Errorstats` of `INFO`.
     pub(crate) fn write_errors(&self, text: &mut String) -> fmt::Result {
-        self.errors.iter().try_for_each(|(arg, count)| write!(text, "errorstat_{arg}:count={count}\r\n"))
+        self.errors.iter().try_for_each(|(code, count)| write!(text, "errorstat_{code}:count={count}\r\n"))
     }
 }
 

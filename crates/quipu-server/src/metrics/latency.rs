@@ -10,7 +10,7 @@ use crate::clock;
 use crate::small_map::SmallMap;
 
 /// Maximum number of samples of an event that are kept, as in Redis.
-const KEPT: usize = 160;
+const MAX_SAMPLES: usize = 160;
 
 /// Size of a graph in characters.
 const COLUMNS: usize = 80;
@@ -80,7 +80,7 @@ impl Latency {
             Some((second, max)) if *second == now / 1000 => *max = millis.max(*max),
             _ => event.samples.push_back((now / 1000, millis)),
         }
-        if event.samples.len() > KEPT {
+        if event.samples.len() > MAX_SAMPLES {
             event.samples.pop_front();
         }
     }

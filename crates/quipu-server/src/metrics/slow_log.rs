@@ -8,10 +8,10 @@ use quipu_store::Output;
 /// Maximum number of arguments of a slow command that are kept, and most bytes of each argument, as in Redis.
 const MAX_ARGS: usize = 32;
 
-const BYTES: usize = 128;
+const MAX_ARG_BYTES: usize = 128;
 
 /// Constant-time commands are measured only if the limit for slow commands is below this, in microseconds.
-const QUICK: i64 = 1000;
+const QUICK_THRESHOLD: i64 = 1000;
 
 /// The latest slow commands.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl SlowLog {
     /// Returns true if the command must be measured.
     #[inline]
     pub(crate) const fn measures(&self, is_quick: bool) -> bool {
-        self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK)
+        self.settings.slower_than >= 0 && (!is_quick || self.settings.slower_than < QUICK_THRESHOLD)
     }
 
     /// Notes a command if it was slow. Its arguments from the position `secrets` on are redacted.
@@ -102,7 +102,7 @@ impl SlowLog {
 
 fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
     let shown = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
-    let short = |arg: &&[u8]| match arg.split_at_checked(BYTES) {
+    let short = |arg: &&[u8]| match arg.split_at_checked(MAX_ARG_BYTES) {
         Some((begin, rest)) if !rest.is_empty() => {
             [begin, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
         }

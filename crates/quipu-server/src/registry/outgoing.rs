@@ -15,10 +15,10 @@ use crate::net::stream::WriteEnd;
 use crate::registry::buffers::Buffer;
 
 /// Maximum room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
-const ROOM: usize = 16 << 10;
+const KEPT_CAPACITY: usize = 16 << 10;
 
 /// The size from which waiting replies give up their spare capacity, which no limit counts.
-const LARGE: usize = 2 << 20;
+const SHRINK_THRESHOLD: usize = 2 << 20;
 
 /// The maximum size of the replies to one HTTP request. Their conversion to JSON takes several times as much.
 const MAX_IN_MEMORY: usize = 256 << 20;
@@ -107,7 +107,7 @@ impl Outgoing {
         } else {
             bytes.extend(std::mem::take(from));
         }
-        if bytes.len() > LARGE {
+        if bytes.len() > SHRINK_THRESHOLD {
             bytes.shrink_to_fit();
         }
         self.client.buffers.set(Buffer::Output, bytes.len());
@@ -120,7 +120,7 @@ impl Outgoing {
         match self.socket.try_write(rest) {
             Ok(sent) if sent == rest.len() => {
                 bytes.clear();
-                bytes.shrink_to(ROOM);
+                bytes.shrink_to(KEPT_CAPACITY);
                 self.sent.set(0);
                 let kept = if let WriteEnd::Memory(sent) = &self.socket { sent.borrow().len() } else { 0 };
                 self.client.buffers.set(Buffer::Output, kept);

@@ -14,7 +14,7 @@ use crate::server::handle::{ServerHandle, ShardHandle};
 use crate::shard::Shard;
 
 /// The interval between two announcements of a server.
-const EVERY: Duration = Duration::from_millis(500);
+const INTERVAL: Duration = Duration::from_millis(500);
 
 const FAILED: &str = "cannot reach the other servers";
 
@@ -23,7 +23,7 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
     let Some(subject) = session.engine.directory() else { return Ok(()) };
     let mut announcements =
         session.engine.client().subscribe(subject.clone()).await.map_err(failed(FAILED))?;
-    let mut ticks = interval(EVERY);
+    let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {
         server.shards.first().range() == shard.range()

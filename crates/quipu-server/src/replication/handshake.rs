@@ -38,7 +38,7 @@ use crate::shard::global::Global;
 use crate::tasks::spawn;
 
 /// Longest message while the other end has not proved that it knows the secret, in bytes.
-const STRANGERS_LONGEST: usize = 16 << 10;
+const MAX_HELLO: usize = 16 << 10;
 
 /// The time for which a stop waits for all links.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,7 +97,7 @@ pub(crate) async fn accept(
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     let ours = shard.get()?.site.hello(fastrand::u128(..), answer);
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
-    let answer: ByteBuf = receive(&mut reader, STRANGERS_LONGEST).await?;
+    let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
     // The other end receives no content unless it knows the secret.
     if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
         return Err(io::Error::new(ErrorKind::PermissionDenied, "a site without the cluster's secret"));
@@ -133,15 +133,14 @@ async fn greet(
 ) -> io::Result<()> {
     let _connection = shard.get()?.links.connection();
     let binding = transport.binding();
-    let theirs: ByteBuf =
-        receive(&mut reader, STRANGERS_LONGEST).await.map_err(|error| match error.kind() {
-            // The other end checks this site's certificate after the handshake has ended here.
-            _ if error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) => {
-                io::Error::other(format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"))
-            }
-            ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
-            _ => error,
-        })?;
+    let theirs: ByteBuf = receive(&mut reader, MAX_HELLO).await.map_err(|error| match error.kind() {
+        // The other end checks this site's certificate after the handshake has ended here.
+        _ if error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) => {
+            io::Error::other(format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"))
+        }
+        ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
+        _ => error,
+    })?;
     let theirs = read_hello(&theirs)?;
     let secret = secret(&shard, &theirs);
     if theirs.proof != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {

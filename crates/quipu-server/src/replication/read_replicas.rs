@@ -18,7 +18,7 @@ use crate::net::framing::frame;
 use crate::server::handle::ShardHandle;
 
 /// The first format whose releases know batches. Earlier ones get each message on its own.
-const BATCHES: u8 = 6;
+const BATCH_FORMAT: u8 = 6;
 
 /// The first byte of a batch. No other message begins with it.
 const TAG: u8 = 0x7e;
@@ -82,7 +82,7 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
         let messages = feed.take(sender.limit);
         let waiting = feed.len();
         let format = shard.get()?.site.store.format();
-        let has_receiver = if format >= BATCHES {
+        let has_receiver = if format >= BATCH_FORMAT {
             sender.send_batches(site.as_str(), &messages).await?
         } else {
             let fits = |message: &&Rc<[u8]>| message.len() <= session.engine.client().max_payload();

@@ -30,10 +30,10 @@ const BATCH: usize = 64 << 10;
 const MAX_REPLY: u64 = 4096;
 
 /// The time between two attempts to connect.
-const RETRY: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Time for which a server that is gone can still learn what it has missed, in milliseconds.
-const REMEMBERED: u64 = 600_000;
+const ROUTE_TIMEOUT: u64 = 600_000;
 
 /// Sends the messages of all queues.
 pub(crate) async fn relay_all(server: ServerHandle) {
@@ -64,12 +64,12 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
                 continue;
             }
             server.borrow_mut().global.logger.link_state(&place, &error.to_string());
-        } else if steady() >= known + REMEMBERED {
+        } else if steady() >= known + ROUTE_TIMEOUT {
             break;
         }
         feed.interrupt(true, &server.borrow().global.channels);
         server.borrow_mut().global.update_relay_congestion();
-        sleep(RETRY).await;
+        sleep(RETRY_INTERVAL).await;
     }
     let mut server = server.borrow_mut();
     server.global.logger.forget(&place);

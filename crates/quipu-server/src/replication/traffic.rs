@@ -18,13 +18,13 @@ use crate::shard::Shard;
 use crate::shard::global::Global;
 
 /// Minimum time between two small batches. Under load, fewer and larger messages cost less.
-const PACE: Duration = Duration::from_millis(2);
+const MIN_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Interval at which a link checks whether the WAL can be written again.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of bytes that are received at a time.
-const READ: usize = 64 << 10;
+const READ_BUFFER: usize = 64 << 10;
 
 /// The bytes that are being written.
 #[derive(Default)]
@@ -73,7 +73,7 @@ pub(crate) async fn write_all(
             }
         }
         if is_small {
-            sleep(PACE.saturating_sub(begin.elapsed())).await;
+            sleep(MIN_INTERVAL.saturating_sub(begin.elapsed())).await;
         } else {
             // The socket may accept one batch after the other, and clients must get their turn.
             yield_now().await;
@@ -87,7 +87,7 @@ pub(crate) async fn read_all(
     reader: &mut (impl AsyncRead + Unpin),
     name: NodeName,
 ) -> io::Result<()> {
-    let reader = &mut BufReader::with_capacity(READ, reader);
+    let reader = &mut BufReader::with_capacity(READ_BUFFER, reader);
     let mut received = 0;
     loop {
         // Earlier releases send every message whole.
@@ -101,7 +101,7 @@ pub(crate) async fn read_all(
         if let Some(message) = shard.with(|shard, global| receive(shard, global, name, message))?? {
             // The other site would take what is only in memory for saved.
             while shard.get()?.wal.disk().has_problem() {
-                sleep(PAUSE).await;
+                sleep(RETRY_INTERVAL).await;
                 shard.get()?.links.get_mut(name).map_or(Ok(()), Link::check)?;
             }
             shard.step(Input::Received(name, &message)).await?;

@@ -20,12 +20,12 @@ use crate::metrics::process::allocated;
 use crate::pubsub::feed::Feed;
 
 /// Time after which clients get their turn.
-const SHARE: Duration = Duration::from_micros(500);
+const TIME_SLICE: Duration = Duration::from_micros(500);
 
-const MINUTE: u64 = 60_000;
+const WARNING_INTERVAL: u64 = 60_000;
 
 /// Number of keys after which the clock is read.
-const SOME: usize = 16;
+const KEYS_PER_CHECK: usize = 16;
 
 /// The progress in making room.
 #[derive(Default)]
@@ -147,7 +147,7 @@ impl Shard {
     /// Logs that commands are refused, at most once a minute.
     fn warn_if_full(&mut self, is_full: bool) {
         let now = clock::steady();
-        if is_full && self.eviction.warned.is_none_or(|warned| warned + MINUTE < now) {
+        if is_full && self.eviction.warned.is_none_or(|warned| warned + WARNING_INTERVAL < now) {
             self.eviction.warned = Some(now);
             self.logger.warn("memory is full: commands that need more memory are refused");
         }
@@ -172,8 +172,8 @@ impl Shard {
         // The commit writes the removals.
         self.request_commit();
         let begin = clock::instant();
-        while begin.elapsed() < SHARE && !self.holds_eviction(global) {
-            for _ in 0..SOME {
+        while begin.elapsed() < TIME_SLICE && !self.holds_eviction(global) {
+            for _ in 0..KEYS_PER_CHECK {
                 let Some(name) = self.site.store.evict() else { return Room::Full };
                 global.notifier(&mut self.site.store).notify('e', "evicted", &name);
                 self.free_lazily();

@@ -13,7 +13,7 @@ use crate::registry::client::{Block, Client};
 const MAX_QUEUES: usize = 100;
 
 /// Longest key that is shown, in bytes.
-const LONGEST: usize = 256;
+const MAX_KEY_LENGTH: usize = 256;
 
 /// Characters with a meaning in the lines of `INFO`.
 const SPECIAL: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
@@ -79,7 +79,8 @@ impl Requests {
 
     /// Notes a key that a client takes elements from.
     pub(crate) fn note_queue(&mut self, database: usize, key: &[u8]) {
-        if key.len() > LONGEST || self.queues.iter().any(|queue| queue.0 == database && queue.1 == key) {
+        if key.len() > MAX_KEY_LENGTH || self.queues.iter().any(|queue| queue.0 == database && queue.1 == key)
+        {
             return;
         }
         if self.queues.len() == MAX_QUEUES {
