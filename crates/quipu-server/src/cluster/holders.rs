@@ -13,7 +13,7 @@ pub(crate) struct Holder {
     #[serde(default)]
     pub(crate) tls_port: Option<u16>,
     pub(crate) ranges: Vec<u16>,
-    /// The same with ranges for which it sends clients to others, because it lacks changes or gives them up.
+    /// All its ranges, including those whose clients it redirects, because it lacks changes or is releasing them.
     #[serde(default)]
     pub(crate) held: Vec<u16>,
     /// The number of ranges that the server knows.

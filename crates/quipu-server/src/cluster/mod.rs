@@ -21,7 +21,7 @@ use crate::pubsub::relay::Relay;
 use crate::slots::Range;
 use holders::{Holder, Holders};
 
-/// Time after which a silent server counts as gone, in milliseconds.
+/// The time after which a silent server counts as gone, in milliseconds.
 const FAILURE_TIMEOUT: u64 = 3000;
 
 /// The servers over which the keys are spread.
@@ -33,16 +33,16 @@ pub(crate) struct Ranges {
     echo: u64,
     /// The ranges that this server should hold.
     wanted: BTreeSet<u16>,
-    /// The ranges whose clients it sends to others.
+    /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range that it gives up. No write is accepted there, even if the other server disappears: the directory is about to be removed.
+    /// The range that this server is releasing. No write is accepted there, even if the other server disappears: the directory is about to be removed.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,
 }
 
 impl Ranges {
-    /// Begins with what the settings say about this machine.
+    /// Creates the view of the servers on this machine, from the settings.
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, relay: &mut Relay) -> Self {
         let address = config.address(port);
         let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
@@ -176,7 +176,7 @@ impl Ranges {
         self.wanted.remove(&range);
     }
 
-    /// Returns the range that this server is giving up.
+    /// Returns the range that this server is releasing.
     pub(crate) const fn releasing(&self) -> Option<u16> {
         self.releasing
     }

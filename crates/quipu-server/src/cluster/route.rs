@@ -48,7 +48,7 @@ impl Ranges {
         }
     }
 
-    /// Returns the ranges that have servers, each with these.
+    /// Returns each range that is served, with its servers.
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
         let nodes =
             |range| self.map.holders(range).map(|holder| self.node(holder, client)).collect::<Vec<_>>();

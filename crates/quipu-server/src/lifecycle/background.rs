@@ -22,22 +22,22 @@ use crate::tasks::{TICK, essential, spawn};
 /// A commit follows when clients were served this many times in a row without sending a command.
 const QUIET_YIELDS: usize = 2;
 
-/// Maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
+/// The maximum number of times that clients are served between a change and its commit. Larger frames cost less for each change.
 const MAX_YIELDS: usize = 16;
 
-/// Number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
+/// The number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
-/// Size of the chunks in which the content is written; clients are served between them.
+/// The size of the chunks in which the content is written; clients are served between them.
 const CHUNK: usize = 128 << 10;
 
-/// Maximum number of chunks that wait for the disk.
+/// The maximum number of chunks that wait for the disk.
 const MAX_QUEUED_CHUNKS: usize = 8;
 
-/// Time after which the server looks again whether it can go on.
+/// The interval at which a task retries while eviction is held back, or the disk is busy.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Interval at which the files of certificates are compared with what was read.
+/// The interval at which the certificate files are checked for changes.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Spawns all background tasks of a server that has just started.

@@ -1,7 +1,7 @@
 //! The life cycle of the server and its shards.
 //!
 //! - `start.rs`: opening the shards. `background.rs`: their tasks. `stop.rs`: a clean stop.
-//! - `range_moves.rs`: taking and giving up ranges while the server runs.
+//! - `range_moves.rs`: acquiring and releasing ranges while the server runs.
 //!
 //! Imports: `clock`, `cluster`, `config`, `error`, `logging`, `net`, `registry`, `replication`, `server`, `shard`, `small_map`,
 //! `storage`, `tasks`.

@@ -1,4 +1,4 @@
-//! Taking ranges of keys, and giving them up, while the server runs.
+//! Acquiring and releasing ranges of keys while the server runs.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,10 +22,10 @@ use crate::shard::global::Global;
 use crate::small_map::SmallMap;
 use crate::tasks::spawn;
 
-/// Interval at which the server looks for work, and whether something has ended.
+/// The interval at which the server checks for moves, and for their progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Longest time for the site that takes a shard over.
+/// The time in which another site must confirm all changes of a released range.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The next change of the held ranges.
@@ -34,7 +34,7 @@ enum RangeMove {
     Release(u16),
 }
 
-/// Takes and gives up ranges as the setting `hold` says. `tasks` are those of each shard.
+/// Acquires and releases ranges according to the setting `hold`. `tasks` are those of each shard.
 pub(super) async fn move_all(server: ServerHandle, mut tasks: SmallMap<u16, JoinHandle<()>>) {
     spawn(merge_all(Rc::clone(&server)));
     loop {
@@ -136,7 +136,7 @@ async fn catch_up(shard: &ShardHandle) {
     }
 }
 
-/// Gives up a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
+/// Releases a range that another server holds. If that cannot get the latest changes, the range stays, and this is tried again.
 async fn release(shard: &ShardHandle, tasks: &mut SmallMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;

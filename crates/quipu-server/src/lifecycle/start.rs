@@ -16,13 +16,13 @@ use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
 use crate::{StartError, clock};
 
-/// Minimum growth of the WAL, in bytes, after which a snapshot of the content is made.
+/// The minimum growth of the WAL, in bytes, after which a snapshot of the content is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
 
-/// Minimum time between the beginnings of two snapshots, in milliseconds.
+/// The minimum time between the beginnings of two snapshots, in milliseconds.
 const SNAPSHOT_EVERY: u64 = 10_000;
 
-/// Size of the chunks in which a snapshot is made; clients are served between them.
+/// The size of the chunks in which a snapshot is made; clients are served between them.
 const CHUNK: usize = 256 << 10;
 
 /// The result of opening a shard, beside the shard itself.

@@ -23,35 +23,35 @@ use crate::storage::files::Directory;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
 use crate::{StartError, clock};
 
-/// Longest time that a stop waits for the results of its requests.
+/// The longest time that a stop waits for the results of its requests.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The same while their homes are not linked. A link that has just ended can begin again meanwhile.
+/// The timeout for results while their homes are not linked. A link that has just ended can begin again meanwhile.
 const RELINK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longest time that a stop waits until the linked sites have its changes.
+/// The longest time that a stop waits until the linked sites have its changes.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Longest time that a stop waits for clients to take their replies.
+/// The longest time that a stop waits for clients to take their replies.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the shared log.
+/// The longest time that a stop waits for a script, for clients that leave, for a site that takes its stocks, and for the shared log.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time without a command after which no client is left.
+/// The time without a command after which no client is left.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 /// The file in a data directory with the requests that a stop could not drain.
 const ORPHANS: &str = "open-requests";
 
-/// Cells of keys that are searched for stocks without a break.
+/// The number of cells of the keyspace that are searched for stocks between two yields.
 const CELLS_PER_TURN: u32 = 10_000;
 
 const UNDRAINED: &str = "the next start puts back the elements of pops, but other replies are lost";
 const STOCKS_STAY: &str =
     "no linked site can take the stocks: their units cannot be sold until this server starts again";
 
-/// Takes back the requests of a shard that gets no new ones, and waits until their clients have what the homes have taken for them.
+/// Recalls the requests of a shard that gets no new ones, and waits until their clients have the results.
 /// The other blocked clients are redirected, or go on waiting. Returns false if some results have not arrived.
 pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, ShardMoved> {
     shard.get()?.site.recall_requests();
@@ -220,7 +220,7 @@ pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     if disk.finish().await { Ok(()) } else { shard.get().map_or(Ok(()), |shard| Err(shard.unsaved())) }
 }
 
-/// Waits for a signal or `SHUTDOWN`, and then takes leave of the other sites.
+/// Waits for a signal or `SHUTDOWN`, and then stops cleanly.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.
@@ -229,7 +229,7 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
     let stop = Rc::clone(&server.borrow().stop);
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
     let has_replacement = redirect_clients(server).await;
-    // What is acknowledged from now on could not reach the other sites any more.
+    // Writes that are acknowledged from now on could not reach the other sites any more.
     server.borrow_mut().global.pause.until_stop(false);
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
     let mut is_over = || {

@@ -122,7 +122,7 @@ impl Links {
         full.peek().is_some() && full.all(|link| !link.subscribers.may_receive(channel))
     }
 
-    /// Sends a published message to the other sites.
+    /// Queues a published message for all linked sites.
     pub(crate) fn publish(&mut self, channel: &[u8], message: &Message<'_>, channels: &Channels) {
         for link in self.all_mut() {
             if link.admits(channel, channels) {

@@ -19,10 +19,10 @@ use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::{BUSY, FULL, MAX_QUEUE, Pressure};
 use crate::pubsub::missed::{Missed, is_published};
 
-/// Longest time between two heartbeats.
+/// The longest time between two heartbeats.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Approximate number of bytes that a link is given at a time.
+/// The approximate number of bytes that a link is given at a time.
 pub(crate) const BATCH: usize = 256 << 10;
 
 /// The maximum memory of the small messages other than Pub/Sub, in bytes. Beyond it the link ends, and the next one repeats what

@@ -13,7 +13,7 @@ use crate::pubsub::channels::Channels;
 /// The first format whose releases know [`Message::Subscribers`].
 const FIRST_FORMAT: u8 = 5;
 
-/// Size at which a message is full, in bytes. A name counts some more than its length.
+/// The size at which a message is full, in bytes. Each name counts with a fixed overhead.
 const MAX_MESSAGE: usize = 1 << 16;
 const NAME_OVERHEAD: usize = 64;
 
@@ -75,7 +75,7 @@ impl Subscribers {
         self.unsent.is_none() || self.receivers_of(channel) > 0
     }
 
-    /// Frees what is not needed after the link's end. The subscribers of a site that `is_gone` miss nothing.
+    /// Frees the state that an ended link does not need. The subscribers of a site that `is_gone` miss nothing.
     pub(crate) fn end(&mut self, is_gone: bool) {
         self.unsent = None;
         if is_gone {

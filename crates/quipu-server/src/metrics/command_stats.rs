@@ -9,11 +9,11 @@ use quipu_store::CommandSpec;
 /// The number of a quick command's first calls that are all timed.
 const WARM_UP_CALLS: u64 = 17;
 
-/// One call in so many is timed later. Reading the clock takes a tenth of the time of such a command. The number is prime, so that it
+/// After the warm-up, one in so many calls is timed. Reading the clock costs a tenth of a quick command. The number is prime, so that it
 /// does not match the pattern of a client that repeats the same commands.
 const SAMPLE_INTERVAL: u64 = 61;
 
-/// Maximum number of kinds of errors that are counted.
+/// The maximum number of error codes that are counted.
 const MAX_ERROR_CODES: usize = 128;
 /// The number of buckets in a histogram of durations.
 const BUCKETS: usize = 256;
@@ -39,9 +39,9 @@ pub(crate) struct CommandStats {
     /// The latest command after its first calls, and the number of its calls that are not in its entry yet.
     latest: Option<&'static CommandSpec>,
     repeated: u64,
-    /// By the number of the command.
+    /// The entries, by the id of their command.
     commands: Vec<Option<Box<Calls>>>,
-    /// The numbers of errors, by their first argument.
+    /// The numbers of errors, by their code.
     errors: BTreeMap<String, u64>,
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct Calls {
 }
 
 impl CommandStats {
-    /// Begins to count anew.
+    /// Resets all counts, and keeps the settings.
     pub(crate) fn reset(&mut self) {
         *self = Self { durations: std::mem::take(&mut self.durations), ..Self::default() };
     }
@@ -76,7 +76,7 @@ impl CommandStats {
         self.count_other(command) || is_next
     }
 
-    /// Counts a call of another command than before. Returns true if it is one of the first.
+    /// Counts a call that does not repeat the latest command. Returns true if it is among the command's first calls.
     fn count_other(&mut self, command: &'static CommandSpec) -> bool {
         self.settle();
         let calls = self.of(command);
@@ -86,7 +86,7 @@ impl CommandStats {
         is_early
     }
 
-    /// Completes all entries. Any other command does that, too.
+    /// Adds the repeated calls to their entry. A call of another command has the same effect.
     pub(crate) fn settle(&mut self) {
         let repeated = std::mem::take(&mut self.repeated);
         if let Some(latest) = self.latest {

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use crate::clock;
 use crate::small_map::SmallMap;
 
-/// Maximum number of samples of an event that are kept, as in Redis.
+/// The maximum number of samples of an event that are kept, as in Redis.
 const MAX_SAMPLES: usize = 160;
 
-/// Size of a graph in characters.
+/// The size of a graph in characters.
 const COLUMNS: usize = 80;
 const ROWS: u64 = 4;
 

@@ -20,7 +20,7 @@ const LETTERS: &str = "g$lshzxetdnKEm";
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     /// Letters in the order of [`LETTERS`].
-    wanted: String,
+    enabled: String,
 }
 
 impl Events {
@@ -30,23 +30,23 @@ impl Events {
             |letter: &char| letters.contains(*letter) || letters.contains('A') && ALL.contains(*letter);
         let is_valid = letters.chars().all(|letter| letter == 'A' || LETTERS.contains(letter));
         if is_valid {
-            self.wanted = LETTERS.chars().filter(is_wanted).collect();
+            self.enabled = LETTERS.chars().filter(is_wanted).collect();
         }
         is_valid
     }
 
     #[inline]
     pub(crate) const fn is_on(&self) -> bool {
-        !self.wanted.is_empty()
+        !self.enabled.is_empty()
     }
 
     pub(crate) fn includes(&self, class: char) -> bool {
-        self.wanted.contains(class)
+        self.enabled.contains(class)
     }
 
     /// Returns the letters in the form that Redis shows.
     pub(crate) fn flags(&self) -> String {
-        self.wanted.strip_prefix(ALL).map_or_else(|| self.wanted.clone(), |rest| format!("A{rest}"))
+        self.enabled.strip_prefix(ALL).map_or_else(|| self.enabled.clone(), |rest| format!("A{rest}"))
     }
 }
 

@@ -1,6 +1,6 @@
 //! `CLIENT TRACKING`: messages about changed keys, for clients that cache what they have read.
 //!
-//! The store reports the changes. Those of other sites arrive there, too.
+//! The store reports the changes. These include the changes of other sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -12,10 +12,10 @@ use crate::registry::buffers::Buffer;
 use crate::registry::client::Client;
 use crate::registry::client::Push;
 
-/// Maximum number of keys that are remembered by default, as in Redis.
+/// The maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;
 
-/// The maximum memory of these keys, in bytes: an eighth of `maxmemory`, within these bounds.
+/// The maximum memory of the tracked keys, in bytes: an eighth of `maxmemory`, within these bounds.
 const MIN_BYTES: u64 = 1 << 20;
 const MAX_BYTES: u64 = 256 << 20;
 
@@ -25,7 +25,7 @@ const PREFIX_OVERHEAD: usize = 64;
 /// The clients that use tracking.
 pub(crate) struct Tracking {
     clients: BTreeMap<u64, TrackingMode>,
-    /// Maximum number of keys that are remembered.
+    /// The maximum number of keys that are remembered.
     max_keys: usize,
     /// The keys that have changed since the last commit, each with the client that changed it last. Only for clients that
     /// follow prefixes.
@@ -44,7 +44,7 @@ pub(crate) struct TrackingMode {
     pub(crate) scope: Scope,
     /// The client that receives the messages instead.
     pub(crate) redirect: Option<u64>,
-    /// True if that client has left.
+    /// True if the target of the redirection has left.
     pub(crate) is_broken: bool,
     /// True if the client receives no messages about its own changes.
     pub(crate) skips_own: bool,
@@ -55,14 +55,14 @@ pub(crate) struct TrackingMode {
 /// The keys that a client receives messages about.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// All that it reads.
+    /// All keys that the client reads.
     #[default]
     Read,
-    /// Those that it reads after `CLIENT CACHING YES`.
+    /// The keys that the client reads after `CLIENT CACHING YES`.
     OptIn,
-    /// All that it reads, except after `CLIENT CACHING NO`.
+    /// All keys that the client reads, except after `CLIENT CACHING NO`.
     OptOut,
-    /// All that begin with a prefix.
+    /// All keys with one of these prefixes.
     Prefixes(BTreeSet<Vec<u8>>),
 }
 
@@ -95,7 +95,7 @@ impl Tracking {
         self.max_keys = max_keys;
     }
 
-    /// Returns the clients that follow prefixes, with these.
+    /// Returns the clients in `BCAST` mode, with their prefixes.
     fn prefixes(&self) -> impl Iterator<Item = (u64, &TrackingMode, &BTreeSet<Vec<u8>>)> {
         self.clients.iter().filter_map(|(client, mode)| match &mode.scope {
             Scope::Prefixes(prefixes) => Some((*client, mode, prefixes)),

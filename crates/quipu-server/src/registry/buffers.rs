@@ -15,7 +15,7 @@ use crate::metrics::process::available_memory;
 const MIN_REPLY: u64 = 64 << 20;
 const MAX_REPLY: u64 = 2 << 30;
 
-/// The default budget of all clients is at least this on a small machine, and at least that with a small `maxmemory`.
+/// The lower bounds of the default budget of all clients: on a small machine, and with a small `maxmemory`.
 const MIN_BUDGET: u64 = 256 << 20;
 const MIN_BUDGET_WITH_MAXMEMORY: u64 = 512 << 20;
 
@@ -97,7 +97,7 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
-    pub(crate) fn of_machine() -> Self {
+    pub(crate) fn new() -> Self {
         Self { available: available_memory(), ..Self::default() }
     }
 
@@ -141,8 +141,8 @@ impl Budget {
             MaxTotal::Percent(percent) => max_memory / 100 * percent,
         };
         or(chosen, || {
-            let of_machine = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
-            or(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY).min(of_machine)
+            let default_limit = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
+            or(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY).min(default_limit)
         })
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct ClientCounts {
 
 impl Clients {
     pub(crate) fn new(logger: Logger) -> Self {
-        let budget = Rc::new(Budget::of_machine());
+        let budget = Rc::new(Budget::new());
         Self { by_id: BTreeMap::new(), last_id: 0, budget, counts: ClientCounts::default(), logger }
     }
 

@@ -14,7 +14,7 @@ use super::client::Push;
 use crate::net::stream::WriteEnd;
 use crate::registry::buffers::Buffer;
 
-/// Maximum room that stays for the next replies, in bytes. A client that has read a large value would need its memory for ever.
+/// The capacity that is kept for the next replies, in bytes. Otherwise one large reply would occupy its memory for good.
 const KEPT_CAPACITY: usize = 16 << 10;
 
 /// The size from which waiting replies give up their spare capacity, which no limit counts.
@@ -66,7 +66,7 @@ impl Outgoing {
         self.socket
     }
 
-    /// Takes what was sent to [memory](WriteEnd::Memory).
+    /// Takes the bytes that were sent to [memory](WriteEnd::Memory).
     pub(crate) fn take_sent(&self) -> Vec<u8> {
         if let WriteEnd::Memory(sent) = &self.socket { sent.take() } else { Vec::new() }
     }

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::clock::steady;
 
-/// A time that no stop takes, in milliseconds.
+/// A duration longer than any stop, in milliseconds.
 const UNTIL_STOP: u64 = 3_600_000;
 
 /// The pause of this site's clients.
@@ -74,7 +74,7 @@ impl Pause {
         }
     }
 
-    /// Waits for the end.
+    /// Waits until the pause is over, or was changed.
     pub(crate) async fn over(self) {
         let rest = Duration::from_millis(self.end.unwrap_or(0).saturating_sub(steady()));
         let _ = timeout(rest, self.ended.notified()).await;

@@ -37,7 +37,7 @@ use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::tasks::spawn;
 
-/// Longest message while the other end has not proved that it knows the secret, in bytes.
+/// The maximum size of a message before the other end is authenticated, in bytes.
 const MAX_HELLO: usize = 16 << 10;
 
 /// The time for which a stop waits for all links.
@@ -111,7 +111,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     let tunnel_address = SharedLog::parse(address);
     if let Some((site, _)) = tunnel_address.filter(|_| shard.global().config.shared_log.is_some()) {
         let (reader, writer) = tunnel::dial(&shard, site, ours.encode()).await?;
-        return greet(shard, address, (reader, writer), Transport::SharedLog, &ours).await;
+        return authenticate(shard, address, (reader, writer), Transport::SharedLog, &ours).await;
     }
     let (reader, mut writer) =
         connect(shard.server(), tunnel_address.map_or(address, |(_, direct)| direct)).await?;
@@ -120,11 +120,11 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     writer.write_all(&command.bytes).await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
-    greet(shard, address, (reader, writer), transport, &ours).await
+    authenticate(shard, address, (reader, writer), transport, &ours).await
 }
 
 /// Exchanges proofs with a site that has received this one's first message, and stays linked until one end stops.
-async fn greet(
+async fn authenticate(
     shard: ShardHandle,
     address: &str,
     (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
@@ -229,7 +229,7 @@ async fn run(
     log_end(&mut shard.get()?.logger, name.as_str(), begin.elapsed(), &error);
     if error.kind() == ErrorKind::InvalidInput {
         // The reason can get lost if the connection is closed before the other end has read it.
-        let farewell = async {
+        let send_reason = async {
             let problem = Message::Problem(&error.to_string()).encode();
             writer.write_all(batch.rest()).await?;
             writer.write_all(&frame(Vec::new(), &problem)?).await?;
@@ -237,7 +237,7 @@ async fn run(
             copy(&mut reader, &mut sink()).await
         };
         // The reason was logged here, whether or not it arrives there.
-        let _ = with_timeout(farewell).await;
+        let _ = with_timeout(send_reason).await;
     }
     Ok(())
 }

@@ -33,7 +33,7 @@ const MAX_DELAY: u64 = 200;
 /// The maximum size of a message in parts, in bytes: a channel and a payload of 512 MB each.
 const MAX_MESSAGE: usize = 1025 << 20;
 
-/// Time without a further part after which a message counts as lost, in milliseconds.
+/// The time without a further part after which a message counts as lost, in milliseconds.
 const PART_TIMEOUT: u64 = 60_000;
 
 const FAILED: &str = "cannot pass on published messages";
@@ -61,7 +61,7 @@ struct BatchSender<'a> {
     min_round_trip: u64,
 }
 
-/// Sends published messages to the servers that only read.
+/// Sends published messages to the read replicas.
 pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();
@@ -182,7 +182,7 @@ impl Publisher {
     }
 }
 
-/// Delivers the published messages of other sites at a server that only reads. `was_down` is true if it may have missed some.
+/// Delivers the published messages of other sites at a read replica. `was_down` is true if it may have missed some.
 pub(crate) async fn receive_all(
     shard: ShardHandle,
     session: Rc<NatsSession>,

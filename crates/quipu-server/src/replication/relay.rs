@@ -32,7 +32,7 @@ const MAX_REPLY: u64 = 4096;
 /// The time between two attempts to connect.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Time for which a server that is gone can still learn what it has missed, in milliseconds.
+/// The time for which the dropped messages of a server that is gone are remembered, in milliseconds.
 const ROUTE_TIMEOUT: u64 = 600_000;
 
 /// Sends the messages of all queues.

@@ -1,6 +1,6 @@
 //! `--shared-log`: frames through a log that NATS JetStream keeps, in place of connections between sites.
 //!
-//! The site says what to append and to read. This module carries it out, one session after the other: when a connection ends or a
+//! The site decides what to append and to read. This module executes its requests, one session after the other: when a connection ends or a
 //! request fails, the site begins a new one.
 
 use std::rc::Rc;
@@ -20,10 +20,10 @@ use crate::server::handle::{ShardHandle, ShardMoved};
 use crate::status::SHARED_LOG;
 use crate::tasks::{Boxed, TICK, spawn};
 
-/// Interval at which a session checks the connection, and the settings of the streams.
+/// The interval at which a session checks the connection, and the settings of the streams.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Carries out the requests of a shard's site.
+/// Executes the requests of a shard's site.
 pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
@@ -44,7 +44,7 @@ pub(crate) async fn serve(
             session = Box::pin(begin(&shard, &shared_log, was_down)).await?;
             was_down = true;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over()) {
-            spawn_in(&shard, session, |shard, session| carry_out(shard, session, request));
+            spawn_in(&shard, session, |shard, session| execute(shard, session, request));
         }
     }
     Ok(())
@@ -120,7 +120,7 @@ async fn watch(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsE
     }
 }
 
-async fn carry_out(
+async fn execute(
     shard: ShardHandle,
     session: Rc<NatsSession>,
     request: EngineRequest,

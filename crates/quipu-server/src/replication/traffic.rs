@@ -17,13 +17,13 @@ use crate::server::handle::ShardHandle;
 use crate::shard::Shard;
 use crate::shard::global::Global;
 
-/// Minimum time between two small batches. Under load, fewer and larger messages cost less.
+/// The minimum time between two small batches. Under load, fewer and larger messages cost less.
 const MIN_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Interval at which a link checks whether the WAL can be written again.
+/// The interval at which a link checks whether the WAL can be written again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Maximum number of bytes that are received at a time.
+/// The maximum number of bytes that are received at a time.
 const READ_BUFFER: usize = 64 << 10;
 
 /// The bytes that are being written.

@@ -21,17 +21,17 @@ use crate::replication::handshake::{self, Transport};
 use crate::server::handle::ShardHandle;
 use crate::tasks::spawn;
 
-/// Maximum number of bytes of one message.
+/// The maximum number of bytes of one message.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// Maximum received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
+/// The maximum number of received bytes that wait for a link. Only a release without flow control sends that many, and its link then ends.
 const MAX_RECEIVED: usize = 48 << 20;
 
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
 
-/// Connects to a site. Returns its answer's stream of bytes.
+/// Opens a tunnel to a site. Returns its reading end and its writing end.
 pub(crate) async fn dial(
     shard: &ShardHandle,
     site: &str,

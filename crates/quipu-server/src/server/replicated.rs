@@ -1,4 +1,4 @@
-//! The state that all ranges of a server share: users and functions. Of different ones, the latest change counts.
+//! The state that all ranges of a server share: users and functions. If they differ, the latest change wins.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{RESERVED, Revisions, Store};
@@ -33,7 +33,7 @@ impl Server {
         }
     }
 
-    /// Prepares a shard that has just got its content. It also gets what releases without revisions have stored.
+    /// Prepares a shard that has just got its content. It also gets the entries of older releases, which have no revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.revisions();
         let first = &mut self.shards.first_mut().site.store;

@@ -1,4 +1,4 @@
-//! The way of changes through a shard: commits, the effects of the site, and the release of replies.
+//! The path of changes through a shard: commits, the effects of the site, and the release of replies.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::registry::outgoing::Outgoing;
 use crate::storage::disk::DiskProgress;
 use crate::storage::wal::FileWal;
 
-/// Longest time for which a transaction or script waits for one sync.
+/// The longest time for which a transaction or script waits for one sync.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Shard {
@@ -119,7 +119,7 @@ impl Shard {
         }
     }
 
-    /// Passes an event to the site, and carries out its effects. The next commit writes what it has appended to the WAL.
+    /// Passes an event to the site, and applies its effects. The next commit writes what it has appended to the WAL.
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let is_message = matches!(input, Input::Received(..));
         let has_grown = self.drive(global, |site, wal, effects| site.step(input, wal, now(), effects));
@@ -131,7 +131,7 @@ impl Shard {
         }
     }
 
-    /// Lets the site act, and carries out the effects. Returns true if the WAL has grown.
+    /// Lets the site act, and applies the effects. Returns true if the WAL has grown.
     pub(super) fn drive(
         &mut self,
         global: &mut Global,
@@ -146,13 +146,13 @@ impl Shard {
         if has_grown {
             self.notify_progress();
         }
-        effects.drain(..).for_each(|effect| self.carry_out(global, effect));
+        effects.drain(..).for_each(|effect| self.apply(global, effect));
         self.effects = effects;
         self.invalidate(global, None);
         has_grown
     }
 
-    fn carry_out(&mut self, global: &mut Global, effect: Effect) {
+    fn apply(&mut self, global: &mut Global, effect: Effect) {
         match effect {
             Effect::Send(name, message) => self.send(global, name, message),
             Effect::Unlink(name, reason) => {

@@ -1,6 +1,6 @@
-//! Making room when memory is full: removing keys, if there is a policy for that, and refusing commands otherwise.
+//! `maxmemory`: evicting keys if there is a policy for that, and refusing commands otherwise.
 //!
-//! Keys are removed before commands are executed, for a short time. If that does not suffice, a task goes on between the turns of
+//! Keys are removed before commands are executed, for a short time. If that does not suffice, a task continues between the turns of
 //! the clients. Commands that need memory wait for it, and all others are executed. They also wait while another thread frees
 //! removed content.
 
@@ -19,20 +19,20 @@ use crate::config::Config;
 use crate::metrics::process::allocated;
 use crate::pubsub::feed::Feed;
 
-/// Time after which clients get their turn.
+/// The time after which an eviction yields to clients.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
 const WARNING_INTERVAL: u64 = 60_000;
 
-/// Number of keys after which the clock is read.
+/// The number of keys after which the clock is read.
 const KEYS_PER_CHECK: usize = 16;
 
-/// The progress in making room.
+/// The state of the eviction in one shard.
 #[derive(Default)]
 pub(super) struct Eviction {
     /// True while too much memory is used, and more will soon be free.
     is_behind: bool,
-    /// Wakes the task that goes on.
+    /// Wakes the task that continues the eviction.
     wake: Rc<Notify>,
     /// The time at which the latest warning about full memory was logged.
     warned: Option<u64>,
@@ -51,7 +51,7 @@ enum Room {
 }
 
 impl Shard {
-    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without what the next keys will use, and
+    /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare capacity for keys, and
     /// without changes on their way to the WAL and to other sites. Removing keys would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
         let excluded =
@@ -153,7 +153,7 @@ impl Shard {
         }
     }
 
-    /// Returns true if the limit is exceeded. A read replica keeps what the sites have. The buffers of clients have their own limit:
+    /// Returns true if the limit is exceeded. A read replica never evicts. The buffers of clients have their own limit:
     /// if they counted here, one slow reader would evict keys at all sites.
     fn is_over(&self, global: &Global) -> bool {
         let max = if self.site.only_reads() { 0 } else { global.config.max_memory };

@@ -13,7 +13,7 @@ use crate::logging::Logger;
 use crate::storage::files::Directory;
 use crate::storage::wal::FileWal;
 
-/// Time for which a problem must last before it is logged, in milliseconds. Every start has a short one.
+/// The time for which a problem must last before it is logged, in milliseconds. Every start has a short one.
 const LOG_AFTER: u64 = 3000;
 
 const NO_HOME: &str = "the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home SITE` \
@@ -56,7 +56,7 @@ impl HomeHealth {
         self.is_missing
     }
 
-    /// Returns the problems of all homes, each with its cure.
+    /// Returns the problems of all homes, each with its remedy.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
         let problems = self.homes.values().filter_map(|(_, problem)| problem.as_deref());
         problems.chain(self.is_missing.then_some(NO_HOME))
@@ -128,8 +128,8 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
         }
         HomeState::CatchingUp { absent, .. } => {
             let awaited = if absent.is_empty() { "its cluster".to_owned() } else { list(absent) };
-            let cure = format!("to go on without, run `quipu home {site} --force` at this site");
-            ("catching_up", format!("may lack earlier decisions, and waits for {awaited}: {cure}"))
+            let remedy = format!("to go on without, run `quipu home {site} --force` at this site");
+            ("catching_up", format!("may lack earlier decisions, and waits for {awaited}: {remedy}"))
         }
     };
     (status, Some(format!("the home {site} {problem}")))

@@ -78,7 +78,7 @@ pub(crate) struct Shard {
     confirmed: watch::Sender<()>,
 }
 
-/// The effects of a shard that need the network. Tasks carry them out.
+/// The effects of a shard that need the network. Tasks apply them.
 pub(crate) struct NetworkEffects {
     /// The addresses of sites to connect to.
     pub(crate) dials: UnboundedReceiver<String>,

@@ -9,10 +9,10 @@ use quipu_store::{Store, ordered};
 
 use crate::registry::client::{Block, Client};
 
-/// Maximum number of queues that are shown. The one that was used first makes room.
+/// The maximum number of queues that are shown. The one that was used first makes room.
 const MAX_QUEUES: usize = 100;
 
-/// Longest key that is shown, in bytes.
+/// The longest key that is shown, in bytes.
 const MAX_KEY_LENGTH: usize = 256;
 
 /// Characters with a meaning in the lines of `INFO`.
@@ -23,7 +23,7 @@ const SPECIAL: &AsciiSet = &CONTROLS.add(b',').add(b'=').add(b'%');
 pub(crate) struct Requests {
     /// The outcomes that their clients have not taken yet.
     answers: BTreeMap<u64, Outcome>,
-    /// The clients that wait for elements, and what they have called.
+    /// The clients that wait for elements, with their tasks.
     blocked: BTreeMap<u64, (Rc<Client>, Task)>,
     /// The database and key of each queue that is shown.
     queues: VecDeque<(usize, Vec<u8>)>,
@@ -54,7 +54,7 @@ impl Requests {
         self.blocked.insert(number, (Rc::clone(client), task));
     }
 
-    /// Wakes the client of a request, and returns what it has called, if it waits for an element.
+    /// Wakes the client of a request, and returns its task if it waits for an element.
     pub(super) fn wake(&self, number: u64) -> Option<&Task> {
         let (client, task) = self.blocked.get(&number)?;
         client.wake();

@@ -18,7 +18,7 @@ pub(crate) const NAME: &str = "dump.rdb";
 /// Bytes after which the file is synced. One long sync at its end would delay those of the WAL.
 const SYNC_AFTER: usize = 4 << 20;
 
-/// The saves since the start. They have numbers, beginning with 1.
+/// The saves since the start, numbered from 1.
 #[derive(Default)]
 pub(crate) struct Saves {
     wanted: u64,

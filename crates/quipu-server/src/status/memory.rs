@@ -37,12 +37,12 @@ impl MemoryUsage {
         }
     }
 
-    /// Returns the memory that no content needs.
+    /// Returns the memory that does not belong to the data.
     pub(crate) const fn overhead(&self) -> u64 {
         self.startup + self.clients
     }
 
-    /// Returns the memory of the content.
+    /// Returns the memory of the data.
     pub(crate) const fn dataset(&self) -> u64 {
         self.used.saturating_sub(self.overhead())
     }

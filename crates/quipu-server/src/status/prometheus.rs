@@ -30,7 +30,7 @@ pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     format!("{head}{}\r\nConnection: close\r\n\r\n{text}", text.len()).into_bytes()
 }
 
-/// True for the address of a program on this machine.
+/// Returns true for the address of a program on this machine.
 fn is_local(address: &str) -> bool {
     address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback())
 }
