@@ -13,7 +13,8 @@ const FIELD: &[u8] = b"\0aclfile";
 
 /// Reads the lines of a file. Returns all errors as one text.
 fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, String> {
-    let (mut users, mut errors) = (BTreeMap::new(), Vec::new());
+    let mut users = BTreeMap::new();
+    let mut errors = Vec::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let ["user", user, rules @ ..] = &words[..] else {
@@ -46,7 +47,7 @@ pub(crate) fn read(
 impl Users {
     /// Returns a line for each user.
     pub(crate) fn text(&self) -> String {
-        let lines = self.iter().map(|(name, user)| format!("user {name} {}\n", user.shown()));
+        let lines = self.iter().map(|(name, user)| format!("user {name} {}\n", user.to_rules()));
         lines.collect::<Vec<_>>().concat()
     }
 }

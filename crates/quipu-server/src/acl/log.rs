@@ -1,4 +1,4 @@
-//! `ACL LOG`: what users were not allowed to do.
+//! `ACL LOG`: the latest denials.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ const MAX_NAME: usize = 4096;
 
 /// The latest denials, newest first.
 pub(crate) struct DenialLog {
-    pub(crate) longest: usize,
+    pub(crate) max_len: usize,
     entries: VecDeque<DenialEntry>,
 }
 
@@ -31,7 +31,7 @@ struct DenialEntry {
 
 impl Default for DenialLog {
     fn default() -> Self {
-        Self { longest: 128, entries: VecDeque::new() }
+        Self { max_len: 128, entries: VecDeque::new() }
     }
 }
 
@@ -64,7 +64,7 @@ impl DenialLog {
         let similar = self.entries.iter().take(COMPARED).position(is_similar);
         let count = similar.and_then(|at| self.entries.remove(at)).map_or(1, |old| old.count + 1);
         self.entries.push_front(DenialEntry { count, ..new });
-        self.entries.truncate(self.longest);
+        self.entries.truncate(self.max_len);
     }
 
     /// Writes the newest entries.

@@ -3,6 +3,9 @@
 //! A user is a field of the reserved key, so all sites have it, and `FLUSHALL` leaves it. Each site reads the fields when they change.
 //! Of the user `default`, a site adds its own password (`--requirepass`).
 //!
+//! - `user.rs`: passwords and rules. `selector.rs`: one set of permissions. `catalog.rs`: the commands that rules can name.
+//! - `file.rs`: the ACL file. `log.rs`: the latest denials.
+//!
 //! Imports: `cluster`, `config`, `net`, `slots`, `small_map`.
 
 mod catalog;
@@ -126,13 +129,8 @@ impl Users {
     /// Returns the users of a site: those that are stored, and `default`.
     fn new(catalog: &'static Catalog, mut stored: BTreeMap<String, User>, config: &Config) -> Self {
         let default = stored.entry(DEFAULT.to_owned()).or_insert_with(|| User::unlimited(catalog));
-        if default.needs_no_password {
-            let passwords = [&config.password, &config.legacy.password].into_iter().flatten();
-            default.passwords = passwords.map(|password| user::hash(password.as_bytes())).collect();
-            default.needs_no_password = default.passwords.is_empty();
-            // Nobody gets in without a password if other machines can reach the server.
-            default.is_on &= !default.needs_no_password || config.is_local();
-        }
+        let passwords = [&config.password, &config.legacy.password].into_iter().flatten();
+        default.require_any_of(passwords, config.is_local());
         Self { catalog, by_name: stored }
     }
 
@@ -146,7 +144,7 @@ impl Users {
 
     /// Returns true if new clients need no password.
     pub(crate) fn is_open(&self) -> bool {
-        self.get(DEFAULT).is_some_and(|user| user.is_on && user.needs_no_password)
+        self.get(DEFAULT).is_some_and(User::is_open)
     }
 
     /// Returns true if the password is that of the user.
@@ -221,7 +219,7 @@ fn revision(store: &Store) -> (ReplicaId, u64) {
 
 /// Stores a user for all sites, or removes it.
 pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {
-    let rules = user.map(User::shown);
+    let rules = user.map(User::to_rules);
     quipu_store::set_shared(store, &[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));
 }
 
@@ -240,14 +238,10 @@ pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> St
                      is no longer allowed for the following reason: {reason}"
             )
         }
-        (_, Denial::Command) => {
-            format!("NOPERM this user has no permissions to run the '{name}' command")
-        }
-        (_, Denial::Key(_)) => {
-            "NOPERM this user has no permissions to access one of the keys used as arguments".to_owned()
-        }
-        (_, Denial::Channel(_)) => {
-            "NOPERM this user has no permissions to access one of the channels used as arguments".to_owned()
+        (_, Denial::Command) => format!("NOPERM this user has no permissions to run the '{name}' command"),
+        (_, Denial::Key(_) | Denial::Channel(_)) => {
+            let kind = if matches!(denial, Denial::Key(_)) { "keys" } else { "channels" };
+            format!("NOPERM this user has no permissions to access one of the {kind} used as arguments")
         }
     }
 }

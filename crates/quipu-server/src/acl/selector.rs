@@ -233,7 +233,7 @@ impl Selector {
     }
 
     /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the categories that fit best.
-    pub(super) fn shown_commands(&self, catalog: &Catalog) -> String {
+    pub(super) fn command_rules(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
         let (all, sign) = if has_future { ("+@all", '-') } else { ("-@all", '+') };
         let mut rules = vec![all.to_owned()];
@@ -267,7 +267,7 @@ impl Selector {
         rules.join(" ")
     }
 
-    pub(super) fn shown_keys(&self) -> String {
+    pub(super) fn key_rules(&self) -> String {
         let show = |(pattern, access): &(String, u8)| {
             let sign = match *access {
                 READ => "%R~",
@@ -280,16 +280,16 @@ impl Selector {
         self.keys.as_ref().map_or_else(|| "~*".to_owned(), patterns)
     }
 
-    pub(super) fn shown_channels(&self) -> String {
+    pub(super) fn channel_rules(&self) -> String {
         let show = |pattern: &String| format!("&{pattern}");
         let patterns = |patterns: &Vec<_>| patterns.iter().map(show).collect::<Vec<_>>().join(" ");
         self.channels.as_ref().map_or_else(|| "&*".to_owned(), patterns)
     }
 
     /// Returns the rules that make this selector from an empty one.
-    pub(super) fn shown(&self, catalog: &Catalog) -> String {
+    pub(super) fn to_rules(&self, catalog: &Catalog) -> String {
         let reset = if self.channels.is_some() { "resetchannels" } else { "" };
-        let parts = [&self.shown_keys(), reset, &self.shown_channels(), &self.shown_commands(catalog)];
+        let parts = [&self.key_rules(), reset, &self.channel_rules(), &self.command_rules(catalog)];
         parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
     }
 }

@@ -14,15 +14,15 @@ const WRONG_HASH: &str =
 pub(crate) struct User {
     /// The commands that the rules refer to.
     catalog: &'static Catalog,
-    pub(super) is_on: bool,
+    is_on: bool,
     /// True if any password is right.
-    pub(super) needs_no_password: bool,
+    needs_no_password: bool,
     /// The flag `sanitize-payload` or `skip-sanitize-payload`, which has no effect.
     payload: Option<&'static str>,
     /// Hashes of the passwords.
-    pub(super) passwords: Vec<String>,
+    passwords: Vec<String>,
     /// The user's own permissions, and those of further selectors.
-    pub(super) selectors: Vec<Selector>,
+    selectors: Vec<Selector>,
 }
 
 /// Returns the hash under which a password is stored.
@@ -52,6 +52,20 @@ impl User {
     /// Returns the user `default` as it is before anybody changes it.
     pub(super) fn unlimited(catalog: &'static Catalog) -> Self {
         Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new(catalog) }
+    }
+
+    /// Gives a user without a password those of the site. If there are none, only a local server lets the user in.
+    pub(super) fn require_any_of<'a>(&mut self, passwords: impl Iterator<Item = &'a String>, is_local: bool) {
+        if self.needs_no_password {
+            self.passwords = passwords.map(|password| hash(password.as_bytes())).collect();
+            self.needs_no_password = self.passwords.is_empty();
+            self.is_on &= !self.needs_no_password || is_local;
+        }
+    }
+
+    /// Returns true if a client can log in without a password.
+    pub(super) const fn is_open(&self) -> bool {
+        self.is_on && self.needs_no_password
     }
 
     /// Returns true if nothing is forbidden.
@@ -147,13 +161,13 @@ impl User {
         &self.passwords
     }
 
-    /// Returns what each selector allows, in arguments.
+    /// Returns the rules of each selector, by kind.
     pub(crate) fn permissions(&self) -> impl ExactSizeIterator<Item = [(&'static str, String); 3]> {
         self.selectors.iter().map(|selector| {
             [
-                ("commands", selector.shown_commands(self.catalog)),
-                ("keys", selector.shown_keys()),
-                ("channels", selector.shown_channels()),
+                ("commands", selector.command_rules(self.catalog)),
+                ("keys", selector.key_rules()),
+                ("channels", selector.channel_rules()),
             ]
         })
     }
@@ -164,12 +178,13 @@ impl User {
     }
 
     /// Returns the rules that make this user from a new one.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn to_rules(&self) -> String {
         let mut rules: Vec<String> = self.flags().into_iter().map(str::to_owned).collect();
         rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
-        rules.push(self.selectors[0].shown(self.catalog));
-        rules
-            .extend(self.selectors[1..].iter().map(|selector| format!("({})", selector.shown(self.catalog))));
+        rules.push(self.selectors[0].to_rules(self.catalog));
+        rules.extend(
+            self.selectors[1..].iter().map(|selector| format!("({})", selector.to_rules(self.catalog))),
+        );
         rules.join(" ")
     }
 }
@@ -217,13 +232,13 @@ mod tests {
             ("%R~foo %W~foo %RW~bar %R~baz", "off ~foo ~bar %R~baz resetchannels -@all"),
             ("(~a +get )", "off resetchannels -@all (~a resetchannels -@all +get)"),
         ] {
-            assert_eq!(user(rules).shown(), shown);
+            assert_eq!(user(rules).to_rules(), shown);
             assert_eq!(user(shown).selectors, user(rules).selectors);
-            assert_eq!(user(shown).shown(), shown);
+            assert_eq!(user(shown).to_rules(), shown);
         }
         for category in quipu_store::category::NAMES {
             for rules in [format!("+@all -@{category}"), format!("-@all +@{category}")] {
-                assert_eq!(user(&rules).selectors[0].shown_commands(catalog()), rules);
+                assert_eq!(user(&rules).selectors[0].command_rules(catalog()), rules);
             }
         }
     }
@@ -246,7 +261,7 @@ mod tests {
         ] {
             let mut user = User::new(catalog());
             assert_eq!(user.apply_all(&rules.split(' ').collect::<Vec<_>>()), Err(error.to_owned()));
-            assert_eq!(user.shown(), "off resetchannels -@all");
+            assert_eq!(user.to_rules(), "off resetchannels -@all");
         }
     }
 }

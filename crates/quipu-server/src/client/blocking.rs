@@ -42,7 +42,7 @@ impl Session {
             }
             Err(number) => {
                 shard.requests.block(number, &self.client, task.clone());
-                self.asked = Some((number, task));
+                self.request = Some((number, task));
                 self.stop = Some(Stop::Wait(WaitFor::Element(number), millis));
                 if shard.site.may_forward() || shard.site.has_buyers() {
                     // A link sends the request.
@@ -54,12 +54,12 @@ impl Session {
 
     /// Ends the request after its reply was written. If that exceeds the client's output limit, its elements are put back.
     pub(super) fn end_request(&mut self, server: &mut Server) {
-        if let Some((number, _)) = self.asked
+        if let Some((number, _)) = self.request
             && !self.out.is_full()
             && let Some(shard) = server.shards.get_mut(self.range())
             && shard.requests.remove(number).is_some()
         {
-            self.asked = None;
+            self.request = None;
             self.decided = Some((shard.range(), shard.wal.end()));
         }
         self.abandon(server);
@@ -68,12 +68,10 @@ impl Session {
         self.note_write(server);
     }
 
-    /// Gives up a request whose client has gone, or waits no longer. What the home has already taken for it is put back.
+    /// Gives up a request whose client has gone, or waits no longer. Elements that the home has already taken for it are put back.
     pub(super) fn abandon(&mut self, server: &mut Server) {
-        let (Some((number, task)), Some(shard)) = (self.asked.take(), server.shards.get_mut(self.range()))
-        else {
-            return;
-        };
+        let Some((number, task)) = self.request.take() else { return };
+        let Some(shard) = server.shards.get_mut(self.range()) else { return };
         match shard.requests.remove(number) {
             Some(Outcome::Reply(reply)) => {
                 shard.site.put_back(&task, &reply);

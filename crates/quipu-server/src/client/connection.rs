@@ -88,7 +88,8 @@ pub(crate) async fn serve(
     }
     drop(connection);
     session.close(&mut server.borrow_mut());
-    let (end, Some(outgoing)) = (end?, Rc::into_inner(outgoing)) else { return Ok(()) };
+    let end = end?;
+    let Some(outgoing) = Rc::into_inner(outgoing) else { return Ok(()) };
     match end {
         ConnectionEnd::Left => outgoing.into_socket().close().await,
         ConnectionEnd::Link(hello) => {
@@ -133,7 +134,7 @@ pub(crate) async fn refuse(
 pub(crate) struct Connection<'a> {
     server: &'a ServerHandle,
     session: &'a mut Session,
-    input: Input<'a>,
+    input: InputBuffer<'a>,
     outgoing: &'a Rc<Outgoing>,
 }
 
@@ -146,7 +147,12 @@ impl<'a> Connection<'a> {
         outgoing: &'a Rc<Outgoing>,
         bytes: Vec<u8>,
     ) -> Self {
-        Self { server, input: Input { reader, bytes, client: Rc::clone(&session.client) }, session, outgoing }
+        Self {
+            server,
+            input: InputBuffer { reader, bytes, client: Rc::clone(&session.client) },
+            session,
+            outgoing,
+        }
     }
 
     /// Executes commands and delivers messages until the connection ends.
@@ -364,7 +370,7 @@ impl<'a> Connection<'a> {
 
     /// Sends the remaining replies and messages of a connection that a stop closes. Further input is discarded.
     async fn flush(&mut self) {
-        let Self { session, outgoing, input: Input { reader, .. }, .. } = self;
+        let Self { session, outgoing, input: InputBuffer { reader, .. }, .. } = self;
         let replies = async {
             outgoing.finish().await?;
             session.deliver_waiting();
@@ -385,13 +391,13 @@ impl<'a> Connection<'a> {
 }
 
 /// The bytes that a client has sent, and that are not executed yet.
-struct Input<'a> {
+struct InputBuffer<'a> {
     reader: &'a mut ReadEnd,
     bytes: Vec<u8>,
     client: Rc<Client>,
 }
 
-impl Input<'_> {
+impl InputBuffer<'_> {
     /// Reads once. A large buffer grows towards the size `needed` in smaller steps than a `Vec` takes by itself.
     async fn read(&mut self, needed: usize) -> io::Result<usize> {
         let length = self.bytes.len();
@@ -435,7 +441,7 @@ fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block:
         wait_for.answer(shard, &mut session.out)
     } else {
         // The key's range can have moved to another server.
-        let key = session.asked.as_ref().map(|(_, task)| &task.key[..]);
+        let key = session.request.as_ref().map(|(_, task)| &task.key[..]);
         let moved = server.misplaced(&session.client, key);
         session.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
         None
@@ -446,7 +452,7 @@ fn answer(server: &mut Server, session: &mut Session, wait_for: &WaitFor, block:
             server.command_stats.fail(command);
         }
     }
-    if session.asked.is_some() {
+    if session.request.is_some() {
         session.end_request(server);
     }
     session.end_late_reply();

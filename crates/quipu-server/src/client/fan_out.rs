@@ -13,7 +13,8 @@ const CURSOR: u32 = 32;
 
 /// Moves a session to the shard of its next command.
 pub(super) fn choose_shard(server: &mut Server, session: &mut Session, args: &[&[u8]]) {
-    let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0)) else { return };
+    let Some(command) = commands::find(args) else { return };
+    let Some(ranges) = server.global.config.range(0) else { return };
     let range = match command.keys_of(args).first() {
         Some(key) => ranges.of_slot(slot(key)).number,
         None if session.transaction.is_open() || command.routing == Routing::Previous => return,

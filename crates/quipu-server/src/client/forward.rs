@@ -132,7 +132,7 @@ impl Session {
         }
         match shard.site.ask(task.clone(), now()) {
             Ok(number) => {
-                self.asked = Some((number, task));
+                self.request = Some((number, task));
                 self.stop = Some(Stop::Wait(WaitFor::Answer(number), 0));
                 // The link sends the request.
                 shard.notify_progress();

@@ -95,7 +95,8 @@ fn read_ahead<'a>(
     commands.clear();
     // The password changes the limits for later commands.
     let max = if is_authorized { AHEAD } else { 1 };
-    let (all, mut previous) = (input.len(), &input[..0]);
+    let all = input.len();
+    let mut previous = &input[..0];
     while commands.len() < max && all - input.len() < SHARE {
         let similar = commands.last().and_then(|(args, _)| parse_similar(previous, args, input));
         let (args, length) = match similar.map(|args| (args, previous.len())) {

@@ -63,7 +63,7 @@ pub(crate) struct Session {
     /// True if a command may have changed something since the last replies were handed over.
     pub(super) has_written: bool,
     /// The request to a home that the client waits for.
-    pub(super) asked: Option<(u64, Task)>,
+    pub(super) request: Option<(u64, Task)>,
     /// The range and the end of its WAL when the latest result arrived, until the reply is handed over.
     pub(super) decided: Option<(u16, u64)>,
     /// True if the next command waits for room in a queue of published messages.
@@ -98,7 +98,7 @@ impl Session {
             has_messages: false,
             wrote: 0,
             has_written: false,
-            asked: None,
+            request: None,
             decided: None,
             is_throttled: Cell::new(false),
             reads_here: false,

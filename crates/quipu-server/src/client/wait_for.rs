@@ -20,7 +20,7 @@ const UNKNOWN: &str =
 /// A condition that a client waits for.
 #[derive(Debug)]
 pub(crate) enum WaitFor {
-    /// `wanted` other sites have the log up to `position`.
+    /// `wanted` other sites have the WAL up to `position`.
     Sites { wanted: i64, position: u64 },
     /// This site has all changes of a version.
     Version(VersionVector),
@@ -80,7 +80,7 @@ impl WaitFor {
                 Err(error) => out.error(&format!("ERR cannot save: {error}")),
             },
             Self::Saved(_) if let Some(error) = shard.saves.problem() => {
-                out.error(&format!("ERR cannot save: {error}"))
+                out.error(&format!("ERR cannot save: {error}"));
             }
             Self::Saved(_) => out.status("OK"),
             Self::Independent(progress) => out.status(&progress.final_status()),

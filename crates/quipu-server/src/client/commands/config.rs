@@ -19,7 +19,9 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     let mut before = Vec::new();
     if let Err(error) = change(server, args, &mut before) {
         // The old values were valid, so this does not fail.
-        before.iter().for_each(|(name, old)| _ = write(server, name, old));
+        for (name, old) in before {
+            let _ = write(server, &name, &old);
+        }
         return Err(error.into());
     }
     server.tunables.changed.extend(before.into_iter().map(|(name, _)| name));

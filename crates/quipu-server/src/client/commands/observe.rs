@@ -6,7 +6,7 @@ use crate::server::Server;
 
 /// Shows the latest sample of each event, and its longest duration.
 pub(super) fn latest(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::array(server.global.latency.events().into_iter().map(|(name, event)| {
+    Ok(Response::array(server.global.latency.events().map(|(name, event)| {
         let (second, millis) = event.samples().back().copied().unwrap_or_default();
         array![name, second, millis, event.max()]
     })))

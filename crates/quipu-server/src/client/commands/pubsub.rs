@@ -76,7 +76,7 @@ pub(super) fn channels(server: &mut Server, _: &mut Session, patterns: &[&[u8]])
     if patterns.len() > 1 {
         return Err(wrong_subcommand("PUBSUB", "CHANNELS"));
     }
-    let names = server.global.channels.names().map(|(name, _)| &name[..]);
+    let names = server.global.channels.names().map(|(name, _)| name);
     Ok(Response::array(names.filter(|name| patterns.iter().all(|pattern| quipu_store::fits(pattern, name)))))
 }
 

@@ -24,7 +24,7 @@ pub(crate) enum Response {
     Null,
     Array(Vec<Self>),
     Set(Vec<Self>),
-    Map(Vec<(Self, Self)>),
+    Map(Vec<[Self; 2]>),
 }
 
 /// Returns an array whose parts have different types.
@@ -34,7 +34,7 @@ macro_rules! array {
 
 /// Returns a map whose values have different types.
 macro_rules! map {
-    ($($name:literal => $value:expr),* $(,)?) => { Response::Map(vec![$(($name.into(), $value.into())),*]) };
+    ($($name:literal => $value:expr),* $(,)?) => { Response::Map(vec![$([$name.into(), $value.into()]),*]) };
 }
 
 pub(super) use {array, map};
@@ -53,13 +53,13 @@ impl Response {
     }
 
     pub(super) fn map(pairs: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>) -> Self {
-        Self::Map(pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
+        Self::Map(Vec::new()).and(pairs)
     }
 
     /// Returns a map with further pairs.
     pub(super) fn and(mut self, more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>) -> Self {
         if let Self::Map(pairs) = &mut self {
-            pairs.extend(more.into_iter().map(|(name, value)| (name.into(), value.into())));
+            pairs.extend(more.into_iter().map(|(name, value)| [name.into(), value.into()]));
         }
         self
     }
@@ -73,18 +73,24 @@ impl Response {
             Self::Bulk(bytes) => out.bulk(bytes),
             Self::Text(text) => out.text(text.as_bytes()),
             Self::Null => out.null(),
-            Self::Array(parts) | Self::Set(parts) => {
-                if matches!(self, Self::Set(_)) {
-                    out.set(parts.len())
-                } else {
-                    out.array(parts.len())
-                }
-                parts.iter().for_each(|part| part.write(out));
+            Self::Array(parts) => {
+                out.array(parts.len());
+                Self::write_all(parts, out);
+            }
+            Self::Set(parts) => {
+                out.set(parts.len());
+                Self::write_all(parts, out);
             }
             Self::Map(pairs) => {
                 out.map(pairs.len());
-                pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|part| part.write(out));
+                Self::write_all(pairs.as_flattened(), out);
             }
+        }
+    }
+
+    fn write_all(parts: &[Self], out: &mut Writer) {
+        for part in parts {
+            part.write(out);
         }
     }
 }
@@ -97,6 +103,7 @@ pub(crate) fn respond(result: Result, out: &mut Writer) {
     }
 }
 
+/// Lets values of some types become a response.
 macro_rules! convert {
     ($($source:ty),* => |$value:ident| $response:expr) => {
         $(impl From<$source> for Response {
@@ -107,6 +114,8 @@ macro_rules! convert {
     };
 }
 
-convert!(bool, u8, i8, u16, i32, i64 => |number| Self::Integer(number.into()));
+convert!(bool, u8, i8, u16, i32 => |number| Self::Integer(number.into()));
+convert!(i64 => |number| Self::Integer(number));
 convert!(u64, usize => |number| Self::Integer(number.try_into().unwrap_or(i64::MAX)));
-convert!(&str, String, &[u8], Vec<u8> => |bytes| Self::Bulk(bytes.into()));
+convert!(&str, String, &[u8] => |bytes| Self::Bulk(bytes.into()));
+convert!(Vec<u8> => |bytes| Self::Bulk(bytes));

@@ -64,7 +64,7 @@ const SWITCH: &str = "argument must be 'yes' or 'no'";
 const SETTINGS: &[Setting] = &[
     fixed("acl-pubsub-default", |_| "resetchannels".to_owned()),
     fixed("aclfile", |server| shown(server.global.config.acl_file.as_ref())),
-    number!("acllog-max-len", 0, acl.log.longest),
+    number!("acllog-max-len", 0, acl.log.max_len),
     fixed("appendfsync", |server| server.global.config.fsync.name().to_owned()),
     fixed("appendonly", |_| "yes".to_owned()),
     fixed("bind", |server| spaced(&server.global.config.bind)),
