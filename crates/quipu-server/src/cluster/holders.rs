@@ -1,8 +1,7 @@
 //! The servers that hold each range.
 
-use serde::{Deserialize, Serialize};
-
 use quipu_store::ordered;
+use serde::{Deserialize, Serialize};
 
 /// A server with the ranges that it serves. This is the content of its announcement.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

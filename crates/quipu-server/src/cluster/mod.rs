@@ -7,7 +7,7 @@
 //!
 //! Imports: `clock`, `config`, `net`, `pubsub`, `registry`, `slots`.
 
-pub(crate) mod holders;
+mod holders;
 pub(crate) mod route;
 
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use quipu_store::ordered;
 use crate::clock::steady;
 use crate::config::Config;
 use crate::config::holding::Holding;
-use crate::pubsub::relay::Relay;
+use crate::pubsub::feed::Relay;
 use crate::slots::Range;
 use holders::{Holder, Holders};
 
@@ -35,7 +35,8 @@ pub(crate) struct Ranges {
     wanted: BTreeSet<u16>,
     /// The ranges whose clients are redirected to other servers.
     leaving: BTreeSet<u16>,
-    /// The range that this server is releasing. No write is accepted there, even if the other server disappears: the directory is about to be removed.
+    /// The range that this server is releasing. It accepts no write even if the other server disappears, because its directory is
+    /// about to be removed.
     releasing: Option<u16>,
     /// The local port that accepts only TLS.
     tls_port: Option<u16>,

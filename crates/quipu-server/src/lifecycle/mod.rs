@@ -7,6 +7,6 @@
 //! `storage`, `tasks`.
 
 pub(crate) mod background;
-pub(crate) mod range_moves;
+mod range_moves;
 pub(crate) mod start;
 pub(crate) mod stop;

@@ -8,12 +8,12 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::background::spawn_movable;
-use super::start::OpenedShard;
-use crate::StartError;
+use super::start::{self, OpenedShard};
+use super::stop;
 use crate::cluster::Ranges;
 use crate::config::Config;
 use crate::config::network::SharedLog;
-use crate::lifecycle::{start, stop};
+use crate::error::StartError;
 use crate::replication::{discovery, shared_log};
 use crate::server::Server;
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};

@@ -7,14 +7,15 @@ use quipu_site::data_dir::mark_behind;
 use quipu_site::{Settings, Site};
 
 use super::stop;
+use crate::clock;
 use crate::config::{Config, PreviousSite};
+use crate::error::StartError;
 use crate::logging::Logger;
 use crate::server::handle::{ServerHandle, ShardHandle};
 use crate::server::shards::Shards;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
-use crate::{StartError, clock};
 
 /// The minimum growth of the WAL, in bytes, after which a snapshot of the content is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;

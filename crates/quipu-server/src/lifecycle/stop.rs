@@ -11,7 +11,9 @@ use quipu_site::data_dir::{File as _, Files as _};
 use quipu_site::{Site, Wal};
 use tokio::time::sleep;
 
+use crate::clock;
 use crate::cluster::Ranges;
+use crate::error::StartError;
 use crate::registry::buffers::Buffer;
 use crate::replication::handshake::close_all;
 use crate::replication::{discovery, shared_log};
@@ -21,7 +23,6 @@ use crate::shard::Shard;
 use crate::shard::global::Global;
 use crate::storage::files::Directory;
 use crate::tasks::{POLL_INTERVAL, poll_until, spawn};
-use crate::{StartError, clock};
 
 /// The longest time that a stop waits for the results of its requests.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);

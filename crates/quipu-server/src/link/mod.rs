@@ -5,14 +5,14 @@
 //!
 //! Imports: `clock`, `logging`, `net`, `pubsub`.
 
-pub(crate) mod chunks;
+mod chunks;
 pub(crate) mod fuzzing;
-pub(crate) mod queues;
+mod queues;
 pub(crate) mod state;
-pub(crate) mod subscribers;
+mod subscribers;
 #[cfg(test)]
 mod tests;
-pub(crate) mod window;
+mod window;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

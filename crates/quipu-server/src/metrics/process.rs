@@ -22,10 +22,8 @@ pub(crate) fn resident() -> [u64; 2] {
 /// Returns the memory of the machine in bytes, or 0 if the system does not report it.
 pub(crate) fn system_memory() -> u64 {
     let lines = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let kilobytes = lines
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    kilobytes.unwrap_or(0) * 1024
+    let total = lines.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"));
+    total.and_then(|kilobytes| kilobytes.parse().ok()).unwrap_or(0) * 1024
 }
 
 /// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its address space. Returns

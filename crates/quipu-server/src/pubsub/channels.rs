@@ -9,8 +9,7 @@ use quipu_site::Message;
 
 use crate::clock::steady;
 use crate::net::signal::Signal;
-use crate::registry::client::Client;
-use crate::registry::client::Push;
+use crate::registry::client::{Client, Push};
 
 /// One value for channels, and one for patterns. The index is 1 for patterns.
 type ByKind<T> = [T; 2];

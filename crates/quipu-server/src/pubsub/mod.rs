@@ -1,9 +1,9 @@
 //! Messages that clients receive without asking for each one.
 //!
 //! - `channels.rs`: subscriptions. `keyspace_events.rs`, `tracking.rs`, `monitor.rs`: notifications about keys and commands.
-//! - `feed.rs`, `relay.rs`: queues to servers without a link. `missed.rs`: dropped messages. `congestion.rs`: backpressure.
+//! - `feed.rs`: queues to servers without a link. `missed.rs`: dropped messages. `congestion.rs`: backpressure.
 //!
-//! Imports: `clock`, `metrics`, `net`, `registry`, `small_map`.
+//! Imports: `clock`, `net`, `registry`, `small_map`.
 
 pub(crate) mod channels;
 pub(crate) mod congestion;
@@ -11,5 +11,5 @@ pub(crate) mod feed;
 pub(crate) mod keyspace_events;
 pub(crate) mod missed;
 pub(crate) mod monitor;
-pub(crate) mod relay;
+
 pub(crate) mod tracking;

@@ -9,8 +9,7 @@ use quipu_store::{Stale, Store};
 
 use crate::registry::Clients;
 use crate::registry::buffers::Buffer;
-use crate::registry::client::Client;
-use crate::registry::client::Push;
+use crate::registry::client::{Client, Push};
 
 /// The maximum number of keys that are remembered by default, as in Redis.
 const MAX_KEYS: usize = 1_000_000;

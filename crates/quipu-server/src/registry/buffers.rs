@@ -3,7 +3,6 @@
 //! As in Redis, a client that exceeds a limit is disconnected. Unlike in Redis, 0 selects a default instead of no limit.
 
 use std::cell::Cell;
-
 use std::rc::Rc;
 
 use tokio::task::yield_now;

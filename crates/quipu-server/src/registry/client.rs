@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell, Ref, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -72,21 +73,12 @@ pub(crate) enum Block {
 }
 
 impl Client {
-    pub(super) fn new(
-        id: u64,
-        peer: SocketAddr,
-        local: String,
-        user: &str,
-        buffers: Buffers,
-        now: u64,
-    ) -> Self {
-        let profile = Profile { user: user.to_owned().into(), ..Profile::default() };
+    /// Describes a new connection. It gets its id and its budget when it is [admitted](super::Clients::admit).
+    pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
-            id,
             address: peer.to_string(),
-            local,
-            profile,
-            buffers,
+            local: socket.local_addr().map(|local| local.to_string()).unwrap_or_default(),
+            profile: Profile { user: user.to_owned().into(), ..Profile::default() },
             ip: Some(peer.ip()),
             connected_at: now,
             last_input_at: now.into(),
@@ -98,8 +90,8 @@ impl Client {
         self.profile.user.borrow()
     }
 
-    pub(super) fn is_from(&self, ip: IpAddr) -> bool {
-        self.ip == Some(ip)
+    pub(super) fn has_same_ip(&self, other: &Self) -> bool {
+        self.ip == other.ip
     }
 
     pub(crate) const fn is_subscriber(&self) -> bool {

@@ -12,10 +12,7 @@ pub(crate) mod pause;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
-
-use tokio::net::TcpStream;
 
 use crate::config::Config;
 use crate::logging::{Level, Logger};
@@ -78,31 +75,22 @@ impl Clients {
         self.counts = ClientCounts::default();
     }
 
-    /// Registers a client of a user at the time `now`. Returns the error reply if there are too many clients.
-    pub(crate) fn admit(
-        &mut self,
-        config: &Config,
-        socket: &TcpStream,
-        address: SocketAddr,
-        user: &str,
-        now: u64,
-    ) -> Result<Rc<Client>, &'static str> {
+    /// Registers a client. Returns the error reply if there are too many.
+    pub(crate) fn admit(&mut self, config: &Config, mut client: Client) -> Result<Rc<Client>, &'static str> {
         self.counts.received += 1;
-        self.check_room(config, address.ip()).inspect_err(|_| self.counts.rejected += 1)?;
+        self.check_room(config, &client).inspect_err(|_| self.counts.rejected += 1)?;
         self.last_id += 1;
-        let local = socket.local_addr().map_or_else(|_| String::new(), |local| local.to_string());
-        let client =
-            Rc::new(Client::new(self.last_id, address, local, user, Buffers::new(&self.budget), now));
-        self.logger.log(Level::Verbose, format!("client {} connected from {address}", client.id));
-        self.by_id.insert(client.id, Rc::clone(&client));
-        Ok(client)
+        client.id = self.last_id;
+        client.buffers = Buffers::new(&self.budget);
+        self.logger.log(Level::Verbose, format!("client {} connected from {}", client.id, client.address));
+        Ok(Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client))))
     }
 
-    fn check_room(&self, config: &Config, ip: IpAddr) -> Result<(), &'static str> {
+    fn check_room(&self, config: &Config, new: &Client) -> Result<(), &'static str> {
         let max = config.max_clients_per_address;
         if self.len() >= config.max_clients {
             Err("ERR max number of clients reached")
-        } else if max > 0 && self.iter().filter(|client| client.is_from(ip)).count() >= max {
+        } else if max > 0 && self.iter().filter(|client| client.has_same_ip(new)).count() >= max {
             Err("ERR max number of clients from this address reached")
         } else {
             Ok(())

@@ -9,10 +9,9 @@ use std::rc::Rc;
 
 use tokio::sync::Notify;
 
-use super::client::Client;
-use super::client::Push;
+use super::buffers::Buffer;
+use super::client::{Client, Push};
 use crate::net::stream::WriteEnd;
-use crate::registry::buffers::Buffer;
 
 /// The capacity that is kept for the next replies, in bytes. Otherwise one large reply would occupy its memory for good.
 const KEPT_CAPACITY: usize = 16 << 10;

@@ -62,12 +62,8 @@ async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), Na
         server.ranges.as_mut().map(|ranges| ranges.announce(whole, held))
     };
     if let (Some(announcement), Some(subject)) = (announcement, session.engine.directory()) {
-        session
-            .engine
-            .client()
-            .publish(subject.clone(), announcement.into())
-            .await
-            .map_err(failed(FAILED))?;
+        let sent = session.engine.client().publish(subject.clone(), announcement.into());
+        sent.await.map_err(failed(FAILED))?;
     }
     Ok(())
 }

@@ -4,14 +4,12 @@
 //! cluster's secret without revealing it.
 
 use std::error::Error;
-use std::io;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::Input;
-use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Message};
-use quipu_store::{FrameError, Output};
+use quipu_site::{CLOCKS_DIFFER, Hello, IN_SYNC, Input, Message};
+use quipu_store::FrameError;
 use serde_bytes::ByteBuf;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
@@ -26,9 +24,8 @@ use crate::config::Config;
 use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
-use crate::net::framing::{COMMAND, proof};
-use crate::net::framing::{SILENCE, frame, link_error, receive, send, with_timeout};
-use crate::net::resp::Writer;
+use crate::net::framing::{COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout};
+use crate::net::resp::encode;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
 use crate::net::tls::name_of;
 use crate::pubsub::feed::Feed;
@@ -115,9 +112,7 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
     }
     let (reader, mut writer) =
         connect(shard.server(), tunnel_address.map_or(address, |(_, direct)| direct)).await?;
-    let mut command = Writer::default();
-    write_command(&mut command, &[COMMAND, &ours.encode()]);
-    writer.write_all(&command.bytes).await?;
+    writer.write_all(&encode(&[COMMAND, &ours.encode()])).await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
     authenticate(shard, address, (reader, writer), transport, &ours).await
@@ -169,11 +164,6 @@ pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
         Err(error) => Err(io::Error::new(error.kind(), format!("no TLS: {error}"))),
     }
-}
-
-pub(super) fn write_command(out: &mut Writer, args: &[&[u8]]) {
-    out.array(args.len());
-    args.iter().for_each(|arg| out.bulk(arg));
 }
 
 fn read_hello(bytes: &[u8]) -> io::Result<Hello> {

@@ -8,8 +8,8 @@
 
 pub(crate) mod discovery;
 pub(crate) mod handshake;
-pub(crate) mod read_replicas;
+mod read_replicas;
 pub(crate) mod relay;
 pub(crate) mod shared_log;
-pub(crate) mod traffic;
-pub(crate) mod tunnel;
+mod traffic;
+mod tunnel;

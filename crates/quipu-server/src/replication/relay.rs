@@ -12,14 +12,13 @@ use quipu_site::Message;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::time::sleep;
 
-use super::handshake::write_command;
+use super::handshake;
 use crate::clock::steady;
 use crate::net::framing::{SILENCE, with_timeout};
-use crate::net::resp::Writer;
+use crate::net::resp::{encode, write_command};
 use crate::net::stream::{ReadEnd, WriteEnd};
+use crate::pubsub::feed::{Feed, Route};
 use crate::pubsub::missed::is_published;
-use crate::pubsub::relay::Route;
-use crate::replication::handshake;
 use crate::server::handle::ServerHandle;
 use crate::tasks::spawn;
 
@@ -51,13 +50,14 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut known = steady();
     let place = format!("{} for published messages", route.address);
+    let connection = RelayConnection { server: &server, feed, place: &place, progress: Cell::new(0) };
     loop {
         feed.ready().await;
         let is_known =
             server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&route.address));
         feed.set_has_receiver(is_known);
         if is_known {
-            let Err(error) = exchange(&server, &route, &place).await;
+            let Err(error) = connection.run(&route.address).await;
             known = steady();
             // The other server may close an idle connection.
             if feed.is_idle() {
@@ -76,97 +76,90 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     server.global.relay.remove(&route.address);
 }
 
-/// Connects, and sends messages until the connection fails.
-async fn exchange(server: &ServerHandle, route: &Route, place: &str) -> io::Result<Infallible> {
-    let (reader, writer) = connect(server, &route.address).await?;
-    route.feed.resume();
-    server.borrow_mut().global.update_relay_congestion();
-    // The number of writes and replies, to notice silence.
-    let progress = &Cell::new(0);
-    tokio::select! {
-        result = write_all(route, progress, writer) => result,
-        result = read_all(server, route, progress, reader, place) => result,
-        () = silence(route, progress) => Err(io::Error::other(format!("no answer for {} seconds", SILENCE.as_secs()))),
-    }
+/// The connection to one server.
+struct RelayConnection<'a> {
+    server: &'a ServerHandle,
+    feed: &'a Feed,
+    /// The name under which problems are logged.
+    place: &'a str,
+    /// The number of writes and replies, to detect silence.
+    progress: Cell<u64>,
 }
 
-async fn write_all(route: &Route, progress: &Cell<u64>, mut writer: WriteEnd) -> io::Result<Infallible> {
-    loop {
-        route.feed.ready().await;
-        let mut commands = Writer::default();
-        for message in route.feed.take(BATCH) {
-            match Message::decode(&message) {
-                Some(Message::Published { channel, payload }) => {
-                    write_command(&mut commands, &[b"QUIPU.RELAY", channel, payload]);
-                }
-                _ => write_command(&mut commands, &[b"QUIPU.RELAY", b"", &message, b"DROPPED"]),
+impl RelayConnection<'_> {
+    /// Connects, and sends messages until the connection fails.
+    async fn run(&self, address: &str) -> io::Result<Infallible> {
+        let password = self.server.borrow().global.config.password.clone();
+        let greeting = password.map_or_else(|| encode(&["PING"]), |password| encode(&["AUTH", &password]));
+        let (reader, mut writer) = handshake::connect(self.server, address).await?;
+        let mut reader = BufReader::new(reader);
+        let greet = async {
+            writer.write_all(&greeting).await?;
+            writer.flush().await?;
+            reply(&mut reader).await
+        };
+        // After an error, the replies to the messages show whether they are accepted.
+        with_timeout(greet).await?;
+        self.feed.resume();
+        self.server.borrow_mut().global.update_relay_congestion();
+        tokio::select! {
+            result = self.write_all(writer) => result,
+            result = self.read_all(reader) => result,
+            () = self.silence() => Err(io::Error::other(format!("no answer for {} seconds", SILENCE.as_secs()))),
+        }
+    }
+
+    async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
+        loop {
+            self.feed.ready().await;
+            let mut commands = Vec::new();
+            for message in self.feed.take(BATCH) {
+                let args: &[&[u8]] = match Message::decode(&message) {
+                    Some(Message::Published { channel, payload }) => &[b"QUIPU.RELAY", channel, payload],
+                    _ => &[b"QUIPU.RELAY", b"", &message, b"DROPPED"],
+                };
+                write_command(&mut commands, args)?;
+            }
+            for (number, chunk) in commands.chunks(2 * BATCH).enumerate() {
+                writer.write_all(chunk).await?;
+                // Only a large message has no reply for long.
+                self.progress.update(|progress| progress + u64::from(number > 0));
+            }
+            writer.flush().await?;
+        }
+    }
+
+    async fn read_all(&self, mut reader: BufReader<ReadEnd>) -> io::Result<Infallible> {
+        loop {
+            let reply = reply(&mut reader).await?;
+            if reply.starts_with("-BUSY") || self.feed.in_flight() == 0 {
+                return Err(io::Error::other(reply));
+            }
+            let global = &mut self.server.borrow_mut().global;
+            let was_full = self.feed.holds_publishers();
+            let message = self.feed.acknowledge().unwrap_or_default();
+            self.progress.update(|progress| progress + 1);
+            // Earlier releases refuse the list of dropped messages.
+            if reply.starts_with('-') && is_published(&message) {
+                self.feed.note_dropped(&message, &global.channels);
+                global.logger.link_state(self.place, &reply[1..]);
+            }
+            if was_full && !self.feed.holds_publishers() {
+                global.update_relay_congestion();
             }
         }
-        for (number, chunk) in commands.bytes.chunks(2 * BATCH).enumerate() {
-            writer.write_all(chunk).await?;
-            // Only a large message has no reply for long.
-            progress.update(|progress| progress + u64::from(number > 0));
-        }
-        writer.flush().await?;
     }
-}
 
-async fn read_all(
-    server: &ServerHandle,
-    route: &Route,
-    progress: &Cell<u64>,
-    mut reader: BufReader<ReadEnd>,
-    place: &str,
-) -> io::Result<Infallible> {
-    loop {
-        let reply = reply(&mut reader).await?;
-        if reply.starts_with("-BUSY") || route.feed.in_flight() == 0 {
-            return Err(io::Error::other(reply));
-        }
-        let was_full = route.feed.holds_publishers();
-        let message = route.feed.acknowledge().unwrap_or_default();
-        progress.update(|progress| progress + 1);
-        // Earlier releases refuse the list of dropped messages.
-        if reply.starts_with('-') && is_published(&message) {
-            let mut server = server.borrow_mut();
-            route.feed.note_dropped(&message, &server.global.channels);
-            server.global.logger.link_state(place, &reply[1..]);
-        }
-        if was_full && !route.feed.holds_publishers() {
-            server.borrow_mut().global.update_relay_congestion();
+    /// Waits until messages have been in flight without progress for too long.
+    async fn silence(&self) {
+        let mut idle = 0;
+        while idle < SILENCE.as_secs() {
+            let before = self.progress.get();
+            let was_waiting = self.feed.in_flight() > 0;
+            sleep(Duration::from_secs(1)).await;
+            idle = if was_waiting && self.progress.get() == before { idle + 1 } else { 0 };
         }
     }
-}
-
-/// Waits until messages have been in flight without progress for too long.
-async fn silence(route: &Route, progress: &Cell<u64>) {
-    let mut idle = 0;
-    while idle < SILENCE.as_secs() {
-        let before = progress.get();
-        let was_waiting = route.feed.in_flight() > 0;
-        sleep(Duration::from_secs(1)).await;
-        idle = if was_waiting && progress.get() == before { idle + 1 } else { 0 };
-    }
-}
-
-/// Connects to a server, and checks that it answers.
-async fn connect(server: &ServerHandle, address: &str) -> io::Result<(BufReader<ReadEnd>, WriteEnd)> {
-    let password = server.borrow().global.config.password.clone();
-    let mut greeting = Writer::default();
-    let (reader, mut writer) = handshake::connect(server, address).await?;
-    let mut reader = BufReader::new(reader);
-    match password {
-        Some(password) => write_command(&mut greeting, &[b"AUTH", password.as_bytes()]),
-        None => write_command(&mut greeting, &[b"PING"]),
-    }
-    let greet = async {
-        writer.write_all(&greeting.bytes).await?;
-        writer.flush().await?;
-        reply(&mut reader).await
-    };
-    // After an error, the replies to the messages tell whether they are accepted.
-    with_timeout(greet).await?;
-    Ok((reader, writer))
 }
 
 /// Reads a reply of one line.

@@ -98,7 +98,9 @@ pub(crate) async fn read_all(
             received = 0;
             yield_now().await;
         }
-        if let Some(message) = shard.with(|shard, global| receive(shard, global, name, message))?? {
+        if let Received::Message(message) =
+            shard.with(|shard, global| receive(shard, global, name, message))??
+        {
             // The other site would take what is only in memory for saved.
             while shard.get()?.wal.disk().has_problem() {
                 sleep(RETRY_INTERVAL).await;
@@ -137,23 +139,15 @@ fn next_batch(shard: &mut Shard, global: &mut Global, name: NodeName) -> io::Res
     link.take_batch(room, status, &global.channels, now)
 }
 
-/// Passes received bytes to a link. Returns a message for the site, once one is complete.
-fn receive(
-    shard: &mut Shard,
-    global: &mut Global,
-    name: NodeName,
-    message: Vec<u8>,
-) -> io::Result<Option<Vec<u8>>> {
-    let Some(link) = shard.links.get_mut(name) else { return Ok(None) };
-    match link.receive(name, message, &global.channels)? {
-        Received::Message(message) => return Ok(Some(message)),
-        Received::Ack { is_busy } => {
-            if is_busy {
-                shard.site.note_alive(name);
-            }
-            shard.update_congestion(global);
+/// Passes received bytes to a link.
+fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
+    let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
+    let received = link.receive(name, bytes, &global.channels)?;
+    if let Received::Ack { is_busy } = received {
+        if is_busy {
+            shard.site.note_alive(name);
         }
-        Received::Handled => {}
+        shard.update_congestion(global);
     }
-    Ok(None)
+    Ok(received)
 }

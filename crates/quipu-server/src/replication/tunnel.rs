@@ -14,10 +14,10 @@ use quipu_site::{Input, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::time::timeout;
 
+use super::handshake::{self, Transport};
 use crate::nats::error::{NatsError, failed};
 use crate::nats::{NatsSession, SHORT_TIMEOUT};
 use crate::net::framing::with_timeout;
-use crate::replication::handshake::{self, Transport};
 use crate::server::handle::ShardHandle;
 use crate::tasks::spawn;
 
@@ -31,12 +31,11 @@ const MAX_RECEIVED: usize = 48 << 20;
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
 
-/// Opens a tunnel to a site. Returns its reading end and its writing end.
-pub(crate) async fn dial(
-    shard: &ShardHandle,
-    site: &str,
-    hello: Vec<u8>,
-) -> io::Result<(DuplexStream, DuplexStream)> {
+/// The reading end and the writing end of a tunnel.
+type Tunnel = (DuplexStream, DuplexStream);
+
+/// Opens a tunnel to a site.
+pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io::Result<Tunnel> {
     let session = shard.get()?.nats();
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client().clone();
@@ -83,11 +82,7 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
 }
 
 /// Begins to move the bytes of a link between two subjects.
-fn begin(
-    session: Rc<NatsSession>,
-    messages: Subscriber,
-    [here, there]: [Subject; 2],
-) -> (DuplexStream, DuplexStream) {
+fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject; 2]) -> Tunnel {
     session.add_tunnel(there.clone());
     let (incoming, writer) = duplex(MAX_RECEIVED);
     let (outgoing, reader) = duplex(4 * MAX_MESSAGE);

@@ -3,13 +3,12 @@
 //! - `shards.rs`: the shards by range. `handle.rs`: the access of tasks.
 //! - `users.rs`: the users in the store, and their permissions. `replicated.rs`: the users and functions of all ranges.
 //!
-//! Imports: `acl`, `clock`, `cluster`, `config`, `logging`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `shard`,
-//! `slots`, `tasks`.
+//! Imports: `acl`, `clock`, `cluster`, `config`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `shard`, `tasks`.
 
 pub(crate) mod handle;
-pub(crate) mod replicated;
+mod replicated;
 pub(crate) mod shards;
-pub(crate) mod users;
+mod users;
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -137,13 +136,9 @@ impl Server {
     }
 
     /// Registers a client. Returns the error reply if there are too many.
-    pub(crate) fn admit(
-        &mut self,
-        socket: &TcpStream,
-        address: SocketAddr,
-    ) -> Result<Rc<Client>, &'static str> {
-        let now = self.now();
-        self.global.clients.admit(&self.global.config, socket, address, DEFAULT, now)
+    pub(crate) fn admit(&mut self, socket: &TcpStream, peer: SocketAddr) -> Result<Rc<Client>, &'static str> {
+        let client = Client::new(socket, peer, DEFAULT, self.now());
+        self.global.clients.admit(&self.global.config, client)
     }
 
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
@@ -181,11 +176,8 @@ impl Server {
     /// Returns a line of `CLIENT LIST`.
     pub(crate) fn describe_client(&self, client: &Client) -> String {
         let tracking = self.global.tracking.mode(client.id);
-        client.describe(
-            self.now(),
-            &tracking.map(TrackingMode::flags).unwrap_or_default(),
-            redirect(tracking),
-        )
+        let flags = tracking.map(TrackingMode::flags).unwrap_or_default();
+        client.describe(self.now(), &flags, redirect(tracking))
     }
 
     /// Logs a bug that a client's command has run into.

@@ -3,8 +3,8 @@
 use quipu_crdt::ReplicaId;
 use quipu_store::{RESERVED, Revisions, Store};
 
+use super::Server;
 use crate::cluster::Ranges;
-use crate::server::Server;
 use crate::shard::Shard;
 
 /// The beginnings of the fields of the reserved key that hold users, libraries and the hash of the ACL file.
@@ -59,10 +59,8 @@ impl Server {
     }
 
     fn shared_state(&self) -> Merged {
-        let mut state: Merged = self
-            .loaded_stores()
-            .map(|store| (store.id(), store.watches.changes_of(RESERVED), store.format()))
-            .collect();
+        let version = |store: &Store| (store.id(), store.watches.changes_of(RESERVED), store.format());
+        let mut state: Merged = self.loaded_stores().map(version).collect();
         quipu_store::ordered::sort(&mut state);
         state
     }

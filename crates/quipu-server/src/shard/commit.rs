@@ -4,8 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_crdt::NodeName;
-use quipu_site::Input;
-use quipu_site::{Effect, READERS, Site, SnapshotStep, Wal};
+use quipu_site::{Effect, Input, READERS, Site, SnapshotStep, Wal};
 
 use super::Shard;
 use super::backlog::max_unsynced;

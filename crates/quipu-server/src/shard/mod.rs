@@ -7,18 +7,18 @@
 //! - `publish.rs`: published messages for other servers. `eviction.rs`: `maxmemory`.
 //! - `saves.rs`: `dump.rdb`. `home_health.rs`: the state of the homes, for the operator.
 //!
-//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `net`, `pubsub`, `registry`, `storage`.
+//! Imports: `clock`, `config`, `error`, `link`, `logging`, `metrics`, `migration`, `nats`, `pubsub`, `registry`, `storage`.
 
-pub(crate) mod backlog;
-pub(crate) mod commit;
-pub(crate) mod eviction;
+mod backlog;
+mod commit;
+mod eviction;
 pub(crate) mod execute;
 pub(crate) mod global;
-pub(crate) mod home_health;
-pub(crate) mod publish;
-pub(crate) mod requests;
+mod home_health;
+mod publish;
+mod requests;
 pub(crate) mod saves;
-pub(crate) mod script;
+mod script;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
