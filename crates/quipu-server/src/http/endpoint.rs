@@ -23,6 +23,9 @@ use crate::net::resp::encode;
 
 type Answering = Pin<Box<dyn Future<Output = Result<Body, Problem>> + Send>>;
 
+/// Parses the input of a request, and starts its answer.
+type Handler = dyn Fn(Call, &Request) -> Result<Answering, Problem> + Send + Sync;
+
 /// One method of one path.
 #[derive(Clone)]
 pub(super) struct Endpoint {
@@ -33,7 +36,7 @@ pub(super) struct Endpoint {
     pub(super) input: fn(&mut SchemaGenerator) -> Schema,
     pub(super) output: fn(&mut SchemaGenerator) -> Schema,
     pub(super) media: &'static str,
-    start: Arc<dyn Fn(Call, &Request) -> Result<Answering, Problem> + Send + Sync>,
+    start: Arc<Handler>,
 }
 
 /// A request, as its endpoint sees it.

@@ -51,7 +51,7 @@ impl Scratch {
             }
             (b"select", [number]) => self.database = database(number),
             (b"function", arguments @ [_, ..]) => {
-                quipu_store::run_function_command(&mut self.store, arguments, out)
+                quipu_store::run_function_command(&mut self.store, arguments, out);
             }
             (b"script", [name, text]) if name.eq_ignore_ascii_case(b"load") => {
                 _ = quipu_store::Script::load(&mut self.store, text)?;

@@ -90,7 +90,7 @@ impl NatsSession {
     pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
-            _ = timeout(SHORT_TIMEOUT, self.engine.client().publish(subject, question.into())).await
+            _ = timeout(SHORT_TIMEOUT, self.engine.client().publish(subject, question.into())).await;
         });
     }
 

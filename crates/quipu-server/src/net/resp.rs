@@ -194,8 +194,9 @@ fn parse_line(buffer: &[u8]) -> Request<'_> {
 
 /// Returns the first argument of a line, which ends at a space outside quotes or at a closing quote, and the rest of the
 /// line.
-fn inline_arg(line: &[u8]) -> Option<(Vec<u8>, &[u8])> {
-    let (mut arg, mut rest, mut quote) = (Vec::new(), line, None);
+fn inline_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+    let mut arg = Vec::new();
+    let mut quote = None;
     loop {
         rest = match (quote, rest) {
             (None, []) => return Some((arg, rest)),
