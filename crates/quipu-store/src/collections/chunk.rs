@@ -373,13 +373,9 @@ mod tests {
     fn elements_of_one_author_take_one_or_two_bytes_beside_their_values() {
         let mut chunk = Vec::new();
         let step = |number| Step { time: number / 3, author: 1 << 30, number, index: 0 };
-        let elements: Vec<_> = (0..100)
-            .map(|number| Element::Simple {
-                incarnation: 0,
-                at: step(number),
-                value: b"20 bytes, and 20 here",
-            })
-            .collect();
+        let value = b"20 bytes, and 20 here";
+        let element = |number| Element::Simple { incarnation: 0, at: step(number), value };
+        let elements: Vec<_> = (0..100).map(element).collect();
         replace(&mut chunk, &(0..0), &elements);
         assert!(chunk.len() < 100 * 23, "{}", chunk.len());
     }

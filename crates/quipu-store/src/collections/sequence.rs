@@ -122,7 +122,7 @@ impl<S: SimplePosition> Sequence<S> {
         match self {
             Self::Small(chunk) => chunk,
             Self::Large(large) => {
-                let chunk = large.order.get(at).and_then(|(cell, _)| large.chunks.get(*cell));
+                let chunk = large.order.get(at).and_then(|(cell, _)| large.cells.get(*cell));
                 chunk.map_or(&[], Vec::as_slice)
             }
         }
@@ -155,7 +155,7 @@ impl<S: SimplePosition> Sequence<S> {
     fn chunk_by(&self, test: impl Fn(&Element<'_, S>) -> bool) -> usize {
         let Self::Large(large) = self else { return 0 };
         let passes = |(cell, _): &(u32, usize)| {
-            let first = large.chunks.get(*cell).and_then(|chunk| Elements::new(chunk).next());
+            let first = large.cells.get(*cell).and_then(|chunk| Elements::new(chunk).next());
             first.is_some_and(|first| test(&first))
         };
         // Most changes are at an end.
@@ -305,7 +305,7 @@ impl<S: SimplePosition> Sequence<S> {
     fn cell(&self, cell: u32) -> Option<&[u8]> {
         match self {
             Self::Small(chunk) => Some(&chunk[..]).filter(|chunk| cell == 0 && !chunk.is_empty()),
-            Self::Large(large) => large.chunks.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
+            Self::Large(large) => large.cells.get(cell).map(Vec::as_slice).filter(|chunk| !chunk.is_empty()),
         }
     }
 
@@ -377,7 +377,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
     fn compact(&mut self) {
         if let Self::Large(large) = self
             && let [(cell, count)] = *large.order.make_contiguous()
-            && let Some(chunk) = large.chunks.get_mut(cell)
+            && let Some(chunk) = large.cells.get_mut(cell)
             && count <= ENTRIES
             && chunk.len() <= BYTES
         {
@@ -388,7 +388,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
     fn end(&self) -> usize {
         match self {
             Self::Small(chunk) => usize::from(!chunk.is_empty()),
-            Self::Large(large) => large.chunks.end(),
+            Self::Large(large) => large.cells.end(),
         }
     }
 
@@ -412,7 +412,7 @@ impl<S: SimplePosition> Container for Sequence<S> {
 #[derive(Clone)]
 pub(crate) struct Chunks<S: SimplePosition> {
     /// Elements only move to higher cells, so that a snapshot that is being made contains all of them.
-    chunks: Slab<Vec<u8>>,
+    cells: Slab<Vec<u8>>,
     /// The cells of the chunks, each with the number of its elements, in order.
     order: VecDeque<(u32, usize)>,
     len: usize,
@@ -429,9 +429,9 @@ fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]
 
 impl<S: SimplePosition> Chunks<S> {
     fn of(chunk: Vec<u8>, count: usize) -> Self {
-        let mut large = Self { chunks: Slab::default(), order: VecDeque::new(), len: 0, last: None };
+        let mut large = Self { cells: Slab::default(), order: VecDeque::new(), len: 0, last: None };
         if count > 0 {
-            large.order.push_back((large.chunks.insert(chunk), count));
+            large.order.push_back((large.cells.insert(chunk), count));
             large.len = count;
         }
         large
@@ -439,7 +439,7 @@ impl<S: SimplePosition> Chunks<S> {
 
     fn replace(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         let Some(&(cell, count)) = self.order.get(chunk) else { return self.insert(chunk, new) };
-        let Some(bytes) = self.chunks.get_mut(cell) else { return };
+        let Some(bytes) = self.cells.get_mut(cell) else { return };
         if has_room(bytes, count - places.len(), new) {
             return self.replace_here(chunk, places, new);
         }
@@ -465,7 +465,7 @@ impl<S: SimplePosition> Chunks<S> {
     /// Adds elements after the last one. Returns false if that is not their place, or the last chunk has no room.
     fn append(&mut self, elements: &[Element<'_, S>]) -> bool {
         let Some((cell, count)) = self.order.back_mut() else { return false };
-        let Some(chunk) = self.chunks.get_mut(*cell) else { return false };
+        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
         let last = self.last.or_else(|| {
             let mut elements = Elements::new(chunk);
             match elements.by_ref().last() {
@@ -495,11 +495,11 @@ impl<S: SimplePosition> Chunks<S> {
     fn replace_here(&mut self, chunk: usize, places: &Range<usize>, new: &[Element<'_, S>]) {
         self.last = None;
         let (cell, count) = &mut self.order[chunk];
-        let Some(bytes) = self.chunks.get_mut(*cell) else { return };
+        let Some(bytes) = self.cells.get_mut(*cell) else { return };
         *count = *count + new.len() - places.len();
         self.len = self.len + new.len() - places.len();
         if *count == 0 {
-            self.chunks.take(*cell);
+            self.cells.take(*cell);
         } else {
             replace(bytes, places, new);
         }
@@ -525,7 +525,7 @@ impl<S: SimplePosition> Chunks<S> {
             if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
                 let mut bytes = std::mem::replace(&mut writer, Writer::new()).bytes;
                 bytes.shrink_to_fit();
-                self.order.insert(chunk, (self.chunks.insert(bytes), count));
+                self.order.insert(chunk, (self.cells.insert(bytes), count));
                 (chunk, count) = (chunk + 1, 0);
             }
         }
@@ -535,13 +535,13 @@ impl<S: SimplePosition> Chunks<S> {
     /// Moves the elements of a chunk from a place on to a chunk of their own.
     fn split(&mut self, chunk: usize, at: usize) {
         let (cell, count) = self.order[chunk];
-        let Some(bytes) = self.chunks.get_mut(cell) else { return };
+        let Some(bytes) = self.cells.get_mut(cell) else { return };
         let mut writer = Writer::new();
         Elements::<S>::new(bytes).skip(at).for_each(|element| writer.add(&element));
         replace::<S>(bytes, &(at..count), &[]);
         bytes.shrink_to_fit();
         writer.bytes.shrink_to_fit();
         self.order[chunk].1 = at;
-        self.order.insert(chunk + 1, (self.chunks.insert_above(cell, writer.bytes), count - at));
+        self.order.insert(chunk + 1, (self.cells.insert_above(cell, writer.bytes), count - at));
     }
 }

@@ -1,7 +1,7 @@
 //! `EXPIRE` and other commands for expiries.
 
 use crate::keyspace::{Content, NEVER};
-use crate::protocol::{Args, ErrorReply, Output, Result, Unit, integer, is, reply};
+use crate::protocol::{Args, Output, Result, Unit, integer, is, reply};
 use crate::store::{Store, Ttl, real_expiry};
 
 /// Conditions of `EXPIRE`.
@@ -30,12 +30,10 @@ impl Conditions {
             *condition = true;
         }
         if conditions.none && (conditions.some || conditions.later || conditions.earlier) {
-            return Err(ErrorReply::new(
-                "ERR NX and XX, GT or LT options at the same time are not compatible",
-            ));
+            return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
         }
         if conditions.later && conditions.earlier {
-            return Err(ErrorReply::new("ERR GT and LT options at the same time are not compatible"));
+            return Err("ERR GT and LT options at the same time are not compatible".into());
         }
         Ok(conditions)
     }

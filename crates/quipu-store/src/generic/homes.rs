@@ -53,15 +53,13 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
 
 fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
     if prefix.is_empty() {
-        return Err(ErrorReply::new("ERR the home of * cannot be removed: NONE lets every site decide"));
+        return Err("ERR the home of * cannot be removed: NONE lets every site decide".into());
     }
     if !store.homes.all().contains_key(prefix) {
-        return Err(ErrorReply::new("ERR this prefix has no home of its own: QUIPU.HOME lists them"));
+        return Err("ERR this prefix has no home of its own: QUIPU.HOME lists them".into());
     }
     if store.format() < REMOVALS {
-        return Err(ErrorReply::new(
-            "ERR some sites of the cluster run an older Quipu, which cannot remove a home",
-        ));
+        return Err("ERR some sites of the cluster run an older Quipu, which cannot remove a home".into());
     }
     let is_away = |site: &str| !site.is_empty() && !store.is_present(site);
     if !forced && store.homes.above(prefix).is_some_and(|home| is_away(&home.site)) {

@@ -5,8 +5,8 @@ use crate::collections::block::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, ToReply, fits, integer,
-    is, reply, write_map,
+    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer, is,
+    reply, write_map,
 };
 use crate::store::{Store, real_expiry};
 use crate::types::hll::commands::add_registers;
@@ -48,9 +48,9 @@ pub(crate) fn randomkey(store: &mut Store, database: Database, _: Args<'_>, out:
     let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
     // Nearly all keys are hidden or removed.
     let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
-    cell.and_then(|cell| database.key_of(table.at(cell)?.0)).write_to(out);
+    let result = reply(out, cell.and_then(|cell| database.key_of(table.at(cell)?.0)));
     store.rng = rng;
-    Ok(())
+    result
 }
 
 pub(crate) fn keys(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {

@@ -50,7 +50,7 @@ impl<'a> Sort<'a> {
                 () if options.flag("desc") => sort.is_descending = true,
                 () if options.flag("alpha") => sort.is_alphabetic = true,
                 () if let Some([offset, count]) = options.values("limit", 2) => {
-                    sort.limit = (integer(offset)?, integer(count)?)
+                    sort.limit = (integer(offset)?, integer(count)?);
                 }
                 () if let Some(pattern) = options.value("by") => sort.by = Some(pattern),
                 () if let Some(pattern) = options.value("get") => sort.gets.push(pattern),

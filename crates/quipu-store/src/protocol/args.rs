@@ -99,8 +99,7 @@ pub(crate) fn float(text: &[u8]) -> Option<f64> {
 
 /// Parses a timeout in milliseconds.
 pub(crate) fn milliseconds(text: &[u8]) -> Result<u64> {
-    let millis =
-        integer(text).map_err(|_| ErrorReply::new("ERR timeout is not an integer or out of range"))?;
+    let millis = integer(text).map_err(|_| "ERR timeout is not an integer or out of range")?;
     u64::try_from(millis).map_err(|_| ErrorReply::new("ERR timeout is negative"))
 }
 
@@ -109,7 +108,7 @@ pub(crate) fn seconds(text: &[u8]) -> Result<u64> {
     let invalid = ErrorReply::new("ERR timeout is not a float or out of range");
     let millis = (float(text).ok_or(invalid.clone())? * 1000.0).ceil();
     match millis {
-        ..0.0 => Err(ErrorReply::new("ERR timeout is negative")),
+        ..0.0 => Err("ERR timeout is negative".into()),
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the number was checked")]
         ..9e18 => Ok(millis as u64),
         _ => Err(invalid),

@@ -90,6 +90,12 @@ impl From<String> for ErrorReply {
     }
 }
 
+impl From<&'static str> for ErrorReply {
+    fn from(text: &'static str) -> Self {
+        Self::new(text)
+    }
+}
+
 /// Replaces the characters that an error reply cannot contain.
 fn printable(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n', '\0'], " ")

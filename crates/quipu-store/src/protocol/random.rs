@@ -32,7 +32,7 @@ fn random_count(text: &[u8]) -> Result<i64> {
         i64::MIN => Err(ErrorReply::new(
             "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
         )),
-        _ => Err(ErrorReply::new("ERR value is out of range")),
+        _ => Err("ERR value is out of range".into()),
     }
 }
 
@@ -53,7 +53,7 @@ impl Random {
             _ => return Err(ErrorReply::SYNTAX),
         };
         if with_values && count.is_some_and(|count| count > i64::MAX / 2) {
-            return Err(ErrorReply::new("ERR value is out of range"));
+            return Err("ERR value is out of range".into());
         }
         Ok(Self { count, with_values })
     }

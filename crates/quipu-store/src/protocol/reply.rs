@@ -101,7 +101,9 @@ to_reply! {
     [T: ToReply] Vec<T>, |items, out| items[..].write_to(out);
     [T: ToReply] [T], |items, out| {
         out.array(items.len());
-        items.iter().for_each(|item| item.write_to(out));
+        for item in items {
+            item.write_to(out);
+        }
     };
     [A: ToReply, B: ToReply] (A, B), |(a, b), out| [a as &dyn ToReply, b].write_to(out);
     [A: ToReply, B: ToReply, C: ToReply] (A, B, C), |(a, b, c), out| [a as &dyn ToReply, b, c].write_to(out);

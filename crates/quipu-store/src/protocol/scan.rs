@@ -1,6 +1,6 @@
 //! The options of `SCAN` and its relatives, and the pages that they return.
 
-use super::args::{integer, is};
+use super::args::{Args, OptionParser, saturating};
 use super::error::{ErrorReply, Result};
 use super::glob;
 use crate::collections::{Cells, Table};
@@ -26,27 +26,23 @@ pub(crate) struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    pub(crate) fn parse(cursor: &[u8], options: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
+    pub(crate) fn parse(cursor: &[u8], options: Args<'a>, scanned: Scanned) -> Result<Self> {
         let invalid = ErrorReply::new("ERR invalid cursor");
         let from = std::str::from_utf8(cursor).ok().and_then(|cursor| cursor.parse().ok()).ok_or(invalid)?;
         let mut scan = Self { from, count: 10, pattern: None, kind: None, names_only: false };
-        let mut rest = options.iter();
-        while let Some(option) = rest.next() {
-            if is(option, "novalues") && scanned == Scanned::Fields {
-                scan.names_only = true;
-                continue;
-            }
-            let value = rest.next().ok_or(ErrorReply::SYNTAX)?;
+        let mut options = OptionParser(options);
+        while options.has_more() {
             match () {
-                () if is(option, "count") => {
-                    scan.count = usize::try_from(integer(value)?)
-                        .ok()
-                        .filter(|count| *count > 0)
-                        .ok_or(ErrorReply::SYNTAX)?;
+                () if scanned == Scanned::Fields && options.flag("novalues") => scan.names_only = true,
+                () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
+                () if let Some(count) = options.value("count") => scan.count = saturating(count)?,
+                () if scanned == Scanned::Keys => {
+                    scan.kind = Some(options.value("type").ok_or(ErrorReply::SYNTAX)?)
                 }
-                () if is(option, "match") => scan.pattern = Some(value),
-                () if is(option, "type") && scanned == Scanned::Keys => scan.kind = Some(value),
                 () => return Err(ErrorReply::SYNTAX),
+            }
+            if scan.count == 0 {
+                return Err(ErrorReply::SYNTAX);
             }
         }
         Ok(scan)
@@ -54,7 +50,7 @@ impl<'a> Scan<'a> {
 
     /// Parses the arguments of `HSCAN`, `SSCAN` and `ZSCAN`. Small hashes and sets are returned whole, whatever `COUNT` is, because
     /// clients of Redis rely on it.
-    pub(crate) fn of_parts(is_small: bool, args: &[&'a [u8]], scanned: Scanned) -> Result<Self> {
+    pub(crate) fn of_parts(is_small: bool, args: Args<'a>, scanned: Scanned) -> Result<Self> {
         let mut scan = Self::parse(args[1], &args[2..], scanned)?;
         if is_small {
             scan.count = usize::MAX;

@@ -29,9 +29,9 @@ pub(super) fn is_name(name: &str) -> bool {
 
 /// Reads the line `#!lua name=...`, and returns the name of the library.
 fn name_of(text: &[u8]) -> Result<String> {
-    let line = text.strip_prefix(b"#!").ok_or(ErrorReply::new("ERR Missing library metadata"))?;
+    let line = text.strip_prefix(b"#!").ok_or("ERR Missing library metadata")?;
     let end = line.iter().position(|byte| *byte == b'\n');
-    let line = String::from_utf8_lossy(&line[..end.ok_or(ErrorReply::new("ERR Invalid library metadata"))?]);
+    let line = String::from_utf8_lossy(&line[..end.ok_or("ERR Invalid library metadata")?]);
     let mut args = line.split_whitespace();
     let engine = args.next().unwrap_or_default();
     let mut name = None;
@@ -39,12 +39,10 @@ fn name_of(text: &[u8]) -> Result<String> {
         let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
         let (_, value) = value.ok_or_else(|| format!("ERR Invalid metadata value given: {arg}"))?;
         if name.replace(value.to_owned()).is_some() {
-            return Err(ErrorReply::new(
-                "ERR Invalid metadata value, name argument was given multiple times",
-            ));
+            return Err("ERR Invalid metadata value, name argument was given multiple times".into());
         }
     }
-    let name = name.ok_or(ErrorReply::new("ERR Library name was not given"))?;
+    let name = name.ok_or("ERR Library name was not given")?;
     if !is_name(&name) {
         return Err(format!("ERR {NAME}").into());
     }
@@ -96,12 +94,10 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
 fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dyn Output) -> Result {
     let (flushes, replaces) = (is(policy, "flush"), is(policy, "replace"));
     if !(flushes || replaces || is(policy, "append")) {
-        return Err(ErrorReply::new(
-            "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
-        ));
+        return Err("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.".into());
     }
     store.require(FORMAT, "functions")?;
-    let codes = libraries(dump).ok_or(ErrorReply::new("ERR DUMP payload version or checksum are wrong"))?;
+    let codes = libraries(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
     let mut new = Vec::new();
     for code in codes {
         let name = name_of(&code)?;
@@ -162,7 +158,7 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
 fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result {
     let is_known = std::str::from_utf8(name).is_ok_and(|name| store.libraries().all().contains_key(name));
     if !is_known {
-        return Err(ErrorReply::new("ERR Library not found"));
+        return Err("ERR Library not found".into());
     }
     set_shared(store, &[LIBRARY_FIELD, name].concat(), None);
     reply(out, OK)
@@ -170,7 +166,7 @@ fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Resul
 
 fn flush_libraries(store: &mut Store, mode: Option<&[u8]>, out: &mut dyn Output) -> Result {
     if !mode.is_none_or(|mode| is(mode, "sync") || is(mode, "async")) {
-        return Err(ErrorReply::new("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"));
+        return Err("ERR FUNCTION FLUSH only supports SYNC|ASYNC option".into());
     }
     forget_libraries(store);
     reply(out, OK)
@@ -190,9 +186,7 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
         if !has_code && options.flag("withcode") {
             has_code = true;
         } else if pattern.is_none() && is(option, "libraryname") {
-            let name = options
-                .value("libraryname")
-                .ok_or(ErrorReply::new("ERR library name argument was not given"))?;
+            let name = options.value("libraryname").ok_or("ERR library name argument was not given")?;
             pattern = Some(name.to_ascii_lowercase());
         } else {
             return Err(format!("ERR Unknown argument {}", String::from_utf8_lossy(option)).into());
@@ -218,7 +212,7 @@ impl Script {
         is_read_only: bool,
     ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
-        let (function, hash, library) = found.ok_or(ErrorReply::new("ERR Function not found"))?;
+        let (function, hash, library) = found.ok_or("ERR Function not found")?;
         let mut engine = Engine::take(&mut store.rng);
         engine.begin_library((&hash, &library.code), Some(&function.name), args, store.rng.u64(..))?;
         let mut script = Self::new(engine, function.name, ScriptFlags(Some(function.flags)), is_read_only)?;

@@ -28,17 +28,10 @@ pub(super) enum Function {
 
 impl Function {
     /// All functions by their number.
-    pub(super) const ALL: [Self; 9] = [
-        Self::Call,
-        Self::Pcall,
-        Self::SetResp,
-        Self::SetRepl,
-        Self::CheckAcl,
-        Self::Log,
-        Self::Register,
-        Self::Open,
-        Self::Close,
-    ];
+    pub(super) const ALL: [Self; 9] = {
+        use Function::{Call, CheckAcl, Close, Log, Open, Pcall, Register, SetRepl, SetResp};
+        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Register, Open, Close]
+    };
 
     const fn named(self, name: &'static str) -> Native {
         Native::of_host(name, self as u8)

@@ -181,8 +181,7 @@ impl Script {
             ScriptSource::Function => ErrorReply::new("ERR Bad number of keys provided"),
             ScriptSource::Text | ScriptSource::Hash => ErrorReply::NOT_INTEGER,
         })?;
-        let count =
-            usize::try_from(count).map_err(|_| ErrorReply::new("ERR Number of keys can't be negative"))?;
+        let count = usize::try_from(count).map_err(|_| "ERR Number of keys can't be negative")?;
         let too_many = ErrorReply::new("ERR Number of keys can't be greater than number of args");
         let (keys, rest) = rest.split_at_checked(count).ok_or(too_many)?;
         if source == ScriptSource::Function {
@@ -205,7 +204,7 @@ impl Script {
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
     fn new(engine: Engine, name: String, flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
         if is_read_only && flags.is_writer() {
-            return Err(ErrorReply::new("ERR Can not execute a script with write flag using *_ro command."));
+            return Err("ERR Can not execute a script with write flag using *_ro command.".into());
         }
         Ok(Self { engine, name, state: ScriptState::new(flags, is_read_only), time: Duration::ZERO })
     }

@@ -22,7 +22,7 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let by = integer(args[1])?.checked_neg().ok_or(ErrorReply::new("ERR decrement would overflow"))?;
+    let by = integer(args[1])?.checked_neg().ok_or("ERR decrement would overflow")?;
     increment(store, args[0], by, out)
 }
 

@@ -52,13 +52,6 @@ fn between(list: &List, range: Range<usize>) -> Option<(Position, Option<Positio
     Some((first, if range.len() > 1 { list.position(range.end - 1) } else { None }))
 }
 
-/// Returns the index that a number means: a negative one counts from the end.
-fn index_in(list: &List, index: i64) -> Option<usize> {
-    let len = i64::try_from(list.len()).unwrap_or(i64::MAX);
-    let index = if index < 0 { index + len } else { index };
-    usize::try_from(index).ok().filter(|_| index < len)
-}
-
 /// Parses the name of an end. Returns true for the head.
 fn is_head(arg: &[u8]) -> Result<bool> {
     choice(arg, &[("left", true), ("right", false)]).ok_or(ErrorReply::SYNTAX)
@@ -103,9 +96,9 @@ pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (first, last) = (integer(args[1])?, integer(args[2])?);
+    let (start, stop) = (integer(args[1])?, integer(args[2])?);
     let list = store.part::<List>(args[0])?;
-    let range = list.map_or(0..0, |list| index_range(list.len(), first, last));
+    let range = list.map_or(0..0, |list| index_range(list.len(), start, stop));
     out.array(range.len());
     list.into_iter().flat_map(|list| list.range(range.clone())).for_each(|value| out.bulk(value));
     Ok(())
@@ -113,16 +106,16 @@ pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn lindex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let Some(list) = store.part::<List>(args[0])? else { return reply(out, Null) };
-    let index = index_in(list, integer(args[1])?);
-    reply(out, index.and_then(|index| list.range(index..index + 1).next()))
+    let index = integer(args[1])?;
+    reply(out, list.range(index_range(list.len(), index, index)).next())
 }
 
 pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (key, value) = (args[0], args[2]);
     let list = store.part::<List>(key)?.ok_or(ErrorReply::NO_SUCH_KEY)?;
-    let index = index_in(list, integer(args[1])?);
-    let position = index.and_then(|index| list.position(index));
-    let position = position.ok_or(ErrorReply::new("ERR index out of range"))?;
+    let index = integer(args[1])?;
+    let position = index_range(list.len(), index, index).next().and_then(|index| list.position(index));
+    let position = position.ok_or("ERR index out of range")?;
     put_element(store, key, position, value);
     reply(out, OK)
 }
@@ -180,9 +173,9 @@ fn joined(elements: Vec<(usize, Position)>) -> Vec<(Position, Option<Position>)>
 }
 
 pub(crate) fn ltrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (first, last) = (integer(args[1])?, integer(args[2])?);
+    let (start, stop) = (integer(args[1])?, integer(args[2])?);
     if let Some(list) = store.part::<List>(args[0])? {
-        let kept = index_range(list.len(), first, last);
+        let kept = index_range(list.len(), start, stop);
         let removed = [0..kept.start, kept.end..list.len()].into_iter();
         let removed = removed.filter_map(|range| between(list, range)).collect();
         cut_elements(store, args[0], removed);

@@ -203,7 +203,7 @@ pub(crate) fn store_result(
 pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let count = at_least(1, args[0], "ERR numkeys should be greater than 0")?;
     let keys = args.get(1..=count);
-    let keys = keys.ok_or(ErrorReply::new("ERR Number of keys can't be greater than number of args"))?;
+    let keys = keys.ok_or("ERR Number of keys can't be greater than number of args")?;
     let limit = match &args[count + 1..] {
         [] => 0,
         [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,

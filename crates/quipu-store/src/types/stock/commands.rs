@@ -49,14 +49,10 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                 return Err(format!("ERR this site has only {} to give", stock.here).into());
             }
             if linked_directory(store, site).is_none() {
-                return Err(ErrorReply::new(
-                    "ERR no linked site has this name: QUIPU.MEMBERS lists the sites",
-                ));
+                return Err("ERR no linked site has this name: QUIPU.MEMBERS lists the sites".into());
             }
             if !give_stock(store, key, count, site) {
-                return Err(ErrorReply::new(
-                    "TRYAGAIN the stock was just created at a site whose clock is ahead",
-                ));
+                return Err("TRYAGAIN the stock was just created at a site whose clock is ahead".into());
             }
             out.integer(stock.here - count);
         }

@@ -167,7 +167,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::wrong_number("xadd"));
     }
     if matches!(wanted, NewId::Id(Id::MIN)) {
-        return Err(ErrorReply::new("ERR The ID specified in XADD must be greater than 0-0"));
+        return Err("ERR The ID specified in XADD must be greater than 0-0".into());
     }
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && only_known {
@@ -175,9 +175,7 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     let last = stream.map_or(Id::MIN, Stream::last_id);
     if last == Id::MAX {
-        return Err(ErrorReply::new(
-            "ERR The stream has exhausted the last possible ID, unable to add more items",
-        ));
+        return Err("ERR The stream has exhausted the last possible ID, unable to add more items".into());
     }
     let mark = mark_of_ids(store);
     let id = match wanted {
@@ -266,9 +264,7 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     }
     let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
-        return Err(ErrorReply::new(
-            "ERR The ID specified in XSETID is smaller than the target stream top item",
-        ));
+        return Err("ERR The ID specified in XSETID is smaller than the target stream top item".into());
     }
     if added.is_some_and(|added| added < stream.len() as u64) {
         return Err(ErrorReply::new(

@@ -226,7 +226,7 @@ fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
 /// Changes.
 impl Stream {
     /// Adds an entry. `number` is that of its arrival.
-    fn add(&mut self, id: Id, texts: &[&Bytes], dot: Dot, number: u64) {
+    fn add(&mut self, id: Id, texts: &[&(impl AsRef<[u8]> + ?Sized)], dot: Dot, number: u64) {
         if number > self.arrived {
             // Otherwise the entry comes again after a restart.
             (self.arrived, self.added) = (number, self.added + 1);
@@ -367,11 +367,9 @@ impl Part for Stream {
     fn dump(&self, history: &History) -> String {
         let write =
             |write: Write<'_>| (history.wire_id(write.dot), format!("{:?}", self.names.unpack(write.value)));
-        let entries = self
-            .entries
-            .elements(0)
-            .map(|entry| (entry.position(), super::sorted(entry.writes().map(write))));
-        let entries: Vec<_> = entries.collect();
+        let entries = self.entries.elements(0);
+        let entries: Vec<_> =
+            entries.map(|one| (one.position(), super::sorted(one.writes().map(write)))).collect();
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
         let lasts = super::sorted(self.lasts.iter().map(|(dot, id)| (history.wire_id(*dot), *id)));
         let groups: Vec<_> = self.groups.all().map(|group| group.dump(history)).collect();

@@ -16,19 +16,19 @@ pub(super) struct Names(Vec<Box<[u8]>>);
 
 impl Names {
     /// Encodes names and values by turns.
-    pub(super) fn pack(&mut self, texts: &[&Bytes]) -> Vec<u8> {
+    pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
         let mut names = Vec::new();
-        texts.iter().step_by(2).for_each(|name| write_text(&mut names, name));
+        texts.iter().step_by(2).for_each(|name| write_text(&mut names, name.as_ref()));
         let mut known = self.0.iter().position(|known| **known == *names);
         if known.is_none() && self.0.len() < MAX_NAMES && names.len() <= MAX_LENGTH {
             known = Some(self.0.len());
             self.0.push(names.into());
         }
-        let mut content = Vec::with_capacity(texts.iter().map(|text| text.len() + 2).sum());
+        let mut content = Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
         write(&mut content, known.map_or(0, |known| known as u64 + 1));
         let values =
             texts.iter().skip(usize::from(known.is_some())).step_by(if known.is_some() { 2 } else { 1 });
-        values.for_each(|text| write_text(&mut content, text));
+        values.for_each(|text| write_text(&mut content, text.as_ref()));
         content
     }
 

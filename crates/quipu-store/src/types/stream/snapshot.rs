@@ -151,10 +151,9 @@ impl Container for Stream {
         for entry in other.entries.elements(0) {
             self.authors.restore(std::slice::from_ref(&entry));
             for write in entry.writes() {
-                let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
-                let content = self.names.pack(&texts);
-                self.entries
-                    .put(&entry.position(), Write { value: Bytes::new(&content), ..write }, |_| false);
+                let content = self.names.pack(&other.names.unpack(write.value));
+                let write = Write { value: Bytes::new(&content), ..write };
+                self.entries.put(&entry.position(), write, |_| false);
             }
         }
         self.late.join(other.late);
@@ -241,8 +240,7 @@ impl Container for Stream {
         ordered::sort_by_key(&mut new, |(place, _)| *place);
         for (_, entry) in new {
             for write in entry.writes().filter(is_new) {
-                let texts: Vec<_> = other.names.unpack(write.value).into_iter().map(Bytes::new).collect();
-                self.add(entry.position(), &texts, write.dot, self.arrived + 1);
+                self.add(entry.position(), &other.names.unpack(write.value), write.dot, self.arrived + 1);
             }
         }
         self.lasts = sides.merge(&self.lasts, &other.lasts, |(dot, _)| *dot).into();

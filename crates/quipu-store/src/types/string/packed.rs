@@ -183,9 +183,8 @@ pub(crate) fn increments_of(
     let mut entry = block.find(field).ok().filter(|entry| entry.form > 1)?;
     let origin = block.origin();
     let sums = (0..take(&mut entry.value)).map(|_| Increments::unpack(&origin, &mut entry.value));
-    sums.filter(|(is_folded, increments)| !is_folded && increments.last.incarnation() == incarnation)
-        .last()
-        .map(|(_, increments)| increments)
+    let own = sums.filter(|(is_folded, sum)| !is_folded && sum.last.incarnation() == incarnation);
+    own.last().map(|(_, sum)| sum)
 }
 
 /// Applies a change of a field, if that needs no scalar. Returns false and changes nothing otherwise.

@@ -76,13 +76,13 @@ impl ZaddOptions {
 
     fn check(&self, pairs: usize) -> Result {
         if self.only_new && self.only_known {
-            return Err(ErrorReply::new("ERR XX and NX options at the same time are not compatible"));
+            return Err("ERR XX and NX options at the same time are not compatible".into());
         }
         if u8::from(self.only_new) + u8::from(self.greater) + u8::from(self.less) > 1 {
-            return Err(ErrorReply::new("ERR GT, LT, and/or NX options at the same time are not compatible"));
+            return Err("ERR GT, LT, and/or NX options at the same time are not compatible".into());
         }
         if self.increments && pairs > 1 {
-            return Err(ErrorReply::new("ERR INCR option supports a single increment-element pair"));
+            return Err("ERR INCR option supports a single increment-element pair".into());
         }
         Ok(())
     }

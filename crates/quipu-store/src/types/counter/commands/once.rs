@@ -34,10 +34,10 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// Returns the value of a counter after an increment with an id, and the digest of the id unless it is known.
 pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64, Option<Digest>)> {
     if store.format() < IDS {
-        return Err(ErrorReply::new("ERR some sites of the cluster run an older Quipu, which knows no ids"));
+        return Err("ERR some sites of the cluster run an older Quipu, which knows no ids".into());
     }
     if id.is_empty() {
-        return Err(ErrorReply::new("ERR the id is empty, so it cannot tell one event from another"));
+        return Err("ERR the id is empty, so it cannot tell one event from another".into());
     }
     let id = digest(id);
     let known = counted(store, key, &id);

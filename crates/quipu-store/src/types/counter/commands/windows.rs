@@ -47,7 +47,7 @@ impl WindowOptions {
                 time if is(option, "at") => at = millis(time, now)?,
                 length @ 1..=LONGEST if is(option, "last") => seconds = length,
                 _ if is(option, "last") => {
-                    return Err(ErrorReply::new("ERR LAST takes 1 to 316224000 seconds (ten years)"));
+                    return Err("ERR LAST takes 1 to 316224000 seconds (ten years)".into());
                 }
                 _ => return Err(ErrorReply::MISUSE),
             }
@@ -69,11 +69,10 @@ impl WindowOptions {
 /// Returns the time of an event. A time in another unit would make it too old for every window, or one of today.
 fn millis(time: i64, now: u64) -> Result<u64> {
     let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
-    let time = known.ok_or(ErrorReply::new(
-        "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
-    ))?;
+    let time = known
+        .ok_or("ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds")?;
     if time > now + AHEAD {
-        return Err(ErrorReply::new("ERR AT is more than ten minutes ahead of the server's clock"));
+        return Err("ERR AT is more than ten minutes ahead of the server's clock".into());
     }
     Ok(time.min(now))
 }

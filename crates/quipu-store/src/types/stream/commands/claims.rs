@@ -141,7 +141,7 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         }
         count = saturating(options.value("count").ok_or(ErrorReply::SYNTAX)?).unwrap_or(0);
         if !(1..=MAX_COUNT).contains(&(count as u64)) {
-            return Err(ErrorReply::new("ERR COUNT must be > 0"));
+            return Err("ERR COUNT must be > 0".into());
         }
     }
     let (stream, group) = find_group(store, key, name, "")?;

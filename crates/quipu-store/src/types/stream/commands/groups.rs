@@ -126,7 +126,7 @@ fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u
         let number =
             options.value("entriesread").ok_or_else(|| ErrorReply::wrong_subcommand("XGROUP", name))?;
         read = match integer(number)? {
-            ..-1 => return Err(ErrorReply::new("ERR value for ENTRIESREAD must be positive or -1")),
+            ..-1 => return Err("ERR value for ENTRIESREAD must be positive or -1".into()),
             number => u64::try_from(number).ok(),
         };
     }
@@ -144,7 +144,7 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     }
     let place = place(stream, args[2])?;
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
-        return Err(ErrorReply::new("BUSYGROUP Consumer Group name already exists"));
+        return Err("BUSYGROUP Consumer Group name already exists".into());
     }
     if stream.is_none() {
         store.refresh(key);

@@ -62,7 +62,7 @@ impl<'a> Reading<'a> {
             count => (reading.keys, reading.ids) = options.0.split_at(count / 2),
         }
         if of_group && reading.group.is_none() {
-            return Err(ErrorReply::new("ERR Missing GROUP option for XREADGROUP"));
+            return Err("ERR Missing GROUP option for XREADGROUP".into());
         }
         Ok(reading)
     }

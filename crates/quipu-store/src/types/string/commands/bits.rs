@@ -41,7 +41,7 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let is_one = match integer(args[2]) {
         Ok(0) => false,
         Ok(1) => true,
-        _ => return Err(ErrorReply::new("ERR bit is not an integer or out of range")),
+        _ => return Err("ERR bit is not an integer or out of range".into()),
     };
     store.require(BITS, "bitmaps")?;
     let (old, length) = bit_of(store, args[0], at)?;
@@ -93,7 +93,7 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let is_one = match integer(args[1])? {
         0 => false,
         1 => true,
-        _ => return Err(ErrorReply::new("ERR The bit argument must be 1 or 0.")),
+        _ => return Err("ERR The bit argument must be 1 or 0.".into()),
     };
     let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
     let (bits, has_end) = match &args[2..] {
@@ -155,7 +155,7 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
         () if is(operation, "xor") => |one, other| one ^ other,
         () if is(operation, "not") && keys.len() == 1 => |_, _| 0,
         () if is(operation, "not") => {
-            return Err(ErrorReply::new("ERR BITOP NOT must be called with a single source key."));
+            return Err("ERR BITOP NOT must be called with a single source key.".into());
         }
         () => return Err(ErrorReply::SYNTAX),
     };
@@ -207,9 +207,7 @@ impl Field {
             Some((b'u', width)) => (false, integer(width).ok().filter(|width| (1..=63).contains(width))),
             _ => (false, None),
         };
-        let width = width.ok_or(ErrorReply::new(
-            "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
-        ))?;
+        let width = width.ok_or("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")?;
         let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
         let from = integer(text).ok().and_then(|at| usize::try_from(at.checked_mul(factor)?).ok());
         let from = from.filter(|from| from / 8 < LONGEST).ok_or(BAD_OFFSET)?;
@@ -274,8 +272,7 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<Field>> {
             [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
             [kind, ..] if is(name, "overflow") => {
                 let kinds = [("wrap", Overflow::Wrap), ("sat", Overflow::Saturate), ("fail", Overflow::Fail)];
-                overflow =
-                    choice(kind, &kinds).ok_or(ErrorReply::new("ERR Invalid OVERFLOW type specified"))?;
+                overflow = choice(kind, &kinds).ok_or("ERR Invalid OVERFLOW type specified")?;
                 args = &rest[1..];
                 continue;
             }
@@ -335,7 +332,7 @@ fn run_fields(
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     if fields(&args[1..])?.iter().any(|field| !matches!(field.action, Action::Get)) {
-        return Err(ErrorReply::new("ERR BITFIELD_RO only supports the GET subcommand"));
+        return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
     bitfield(store, args, out)
 }

@@ -31,12 +31,10 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         }
     }
     if only_length && with_matches {
-        return Err(ErrorReply::new("ERR If you want both the length and indexes, please just use IDX."));
+        return Err("ERR If you want both the length and indexes, please just use IDX.".into());
     }
     if (one.len() + 1).saturating_mul(other.len() + 1) > LONGEST / 4 {
-        return Err(ErrorReply::new(
-            "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len",
-        ));
+        return Err("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len".into());
     }
     let mut common = Common::of(&one, &other);
     if with_matches {

@@ -192,8 +192,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 // Nothing is found in a missing set, so any point will do there.
                 let point =
                     if self.set.is_some() { point_of(self.set, member) } else { Some(Point([0.0; 2])) };
-                self.centre =
-                    Some(point.ok_or(ErrorReply::new("ERR could not decode requested zset member"))?);
+                self.centre = Some(point.ok_or("ERR could not decode requested zset member")?);
                 self.by_member = true;
                 1
             }
@@ -204,7 +203,7 @@ impl<'a, 'b> Search<'a, 'b> {
             ([radius, arg, ..], None | Some(Shape::Circle { .. })) if is(option, "byradius") => {
                 let radius = length(radius, "radius")?;
                 if radius < 0.0 {
-                    return Err(ErrorReply::new("ERR radius cannot be negative"));
+                    return Err("ERR radius cannot be negative".into());
                 }
                 self.unit = unit(arg)?;
                 self.shape = Some(Shape::Circle { radius: radius * self.unit });
@@ -213,7 +212,7 @@ impl<'a, 'b> Search<'a, 'b> {
             ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
                 let (width, height) = (length(width, "width")?, length(height, "height")?);
                 if width < 0.0 || height < 0.0 {
-                    return Err(ErrorReply::new("ERR height or width cannot be negative"));
+                    return Err("ERR height or width cannot be negative".into());
                 }
                 self.unit = unit(arg)?;
                 self.shape = Some(Shape::Box { width: width * self.unit, height: height * self.unit });
@@ -234,7 +233,7 @@ impl<'a, 'b> Search<'a, 'b> {
             () if is(option, "desc") => self.order = Some(true),
             () if is(option, "count") && !rest.is_empty() => {
                 let count = Some(saturating(rest[0])?).filter(|count| *count > 0);
-                self.count = Some(count.ok_or(ErrorReply::new("ERR COUNT must be > 0"))?);
+                self.count = Some(count.ok_or("ERR COUNT must be > 0")?);
                 return Ok(1);
             }
             () => return Err(ErrorReply::SYNTAX),

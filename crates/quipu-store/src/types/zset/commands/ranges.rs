@@ -132,9 +132,7 @@ impl<'a> Query<'a> {
             ));
         }
         if with_scores && by == By::Name {
-            return Err(ErrorReply::new(
-                "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
-            ));
+            return Err("ERR syntax error, WITHSCORES not supported in combination with BYLEX".into());
         }
         let (from, until) =
             if is_reversed && by != By::Rank { (args[1], args[0]) } else { (args[0], args[1]) };
