@@ -1,4 +1,4 @@
-//! Clients that buy from stocks: no piece is sold twice, none is lost, and a buyer is refused only for a good reason.
+//! Clients that buy from stocks: no unit is sold twice, none is lost, and a buyer is refused only for a good reason.
 //!
 //! The keys begin with `x`, so that the other checks leave them alone.
 
@@ -23,7 +23,7 @@ pub(crate) struct Escrow {
     waiting: BTreeMap<(usize, u64), Buyer>,
 }
 
-/// Numbers of pieces.
+/// Numbers of units.
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
     added: i64,
@@ -45,13 +45,13 @@ struct Sale {
 struct Buyer {
     key: usize,
     count: i64,
-    /// The fewest pieces that were left since the buyer came, without those that were added meanwhile. These can come too late.
+    /// The fewest units that were left since the buyer came, without those that were added meanwhile. These can come too late.
     least: i64,
     added: i64,
 }
 
 impl Escrow {
-    /// Returns the number of pieces that are certainly left.
+    /// Returns the number of units that are certainly left.
     fn left(&self, key: usize) -> i64 {
         let Counts { added, sold, unknown } = self.counts[key];
         let unsaved = self.unsaved.iter().filter(|sale| sale.key == key);
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// Delivers the replies to buyers whose sales are on disk.
-    pub(crate) fn hand_over_pieces(&mut self, at: usize) {
+    pub(crate) fn hand_over_units(&mut self, at: usize) {
         let synced = self.places[at].directory.wal.synced();
         let is_saved = |sale: &mut Sale| sale.site == at && sale.position <= synced;
         for sale in self.escrow.unsaved.extract_if(.., is_saved) {
@@ -169,7 +169,7 @@ impl World {
 
     /// Ends the connections to a site that stops.
     pub(crate) fn close_shop(&mut self, at: usize) {
-        self.hand_over_pieces(at);
+        self.hand_over_units(at);
         self.escrow.waiting.retain(|(one, _), _| *one != at);
         for sale in self.escrow.unsaved.extract_if(.., |sale| sale.site == at) {
             self.escrow.counts[sale.key].unknown += sale.count;

@@ -285,7 +285,7 @@ impl World {
         self.commit(at);
         self.places[at].directory.sync();
         self.acknowledge(at);
-        self.hand_over_pieces(at);
+        self.hand_over_units(at);
     }
 
     pub(crate) fn acknowledge(&mut self, at: usize) {
