@@ -336,7 +336,8 @@ mod tests {
                 2 => (step.number, step.index, step.time) = (step.number + 1, 0, step.time + 300),
                 3 => (step.number, step.index, step.time) = (step.number - 70, 0, step.time + 1),
                 4 => {
-                    (incarnation, step.author, step.index, step.time) = (1 - incarnation, 7, 5, step.time + 1)
+                    (incarnation, step.author, step.index, step.time) =
+                        (1 - incarnation, 7, 5, step.time + 1);
                 }
                 _ => {
                     let write = |time| Write { time, value: Bytes::new(b"set"), dot: Dot::new(1, time + 1) };

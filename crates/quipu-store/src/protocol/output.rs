@@ -261,7 +261,6 @@ macro_rules! reply_parts {
             $($variant { $($(#[$serde])* $arg: $type),* },)*
         }
 
-        #[expect(clippy::extra_unused_lifetimes, reason = "only some methods take a reference")]
         impl Output for Recording {
             fn is_full(&self) -> bool {
                 self.1 == Room::Exceeded

@@ -37,7 +37,7 @@ impl<'a> Scan<'a> {
                 () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
                 () if let Some(count) = options.value("count") => scan.count = saturating(count)?,
                 () if scanned == Scanned::Keys => {
-                    scan.kind = Some(options.value("type").ok_or(ErrorReply::SYNTAX)?)
+                    scan.kind = Some(options.value("type").ok_or(ErrorReply::SYNTAX)?);
                 }
                 () => return Err(ErrorReply::SYNTAX),
             }

@@ -137,7 +137,9 @@ impl Interpreter {
         let maker = self.machine.maker();
         for (name, args) in self.names.iter().zip([keys, args]) {
             let table = maker.table(args.len(), 0);
-            args.iter().for_each(|arg| table.push(maker.text(arg)));
+            for arg in args {
+                table.push(maker.text(arg));
+            }
             self.machine.globals().set(name.clone(), Value::Table(table));
         }
     }

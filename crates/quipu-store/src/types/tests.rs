@@ -53,7 +53,9 @@ fn write(store: &mut Store, key: &[u8], note: &[u8]) {
 fn exchange([one, other]: &mut [Store; 2]) {
     let frames: Vec<_> = one.take_frames().collect();
     assert!(pass(other, one).iter().all(|receipt| *receipt == Receipt::Applied));
-    frames.iter().for_each(|frame| assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied)));
+    for frame in frames {
+        assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
+    }
 }
 
 /// Returns a store that is restored from a snapshot in chunks of about `limit` bytes, and the chunks.

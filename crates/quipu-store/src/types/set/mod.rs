@@ -119,7 +119,7 @@ impl Members {
         for member in members {
             match self {
                 Self::Large(large) => {
-                    large.table.find(member).into_iter().for_each(|cell| large.remove_at(author, cell))
+                    large.table.find(member).into_iter().for_each(|cell| large.remove_at(author, cell));
                 }
                 Self::Small(block) => {
                     if let Ok(entry) = block.find(member) {

@@ -398,10 +398,12 @@ impl Stream {
                 self.groups.change_named(name, |named| named.retain(|group| !author.has_seen(group.dot)));
             }
             GroupChange::Acknowledge(ids) => self.groups.change_each(name, |group| {
-                ids.iter().for_each(|id| group.pending.acknowledge(*id, author));
+                for id in ids {
+                    group.pending.acknowledge(*id, author);
+                }
             }),
             GroupChange::Leave(consumer) => {
-                self.groups.change_each(name, |group| group.leave(consumer, author))
+                self.groups.change_each(name, |group| group.leave(consumer, author));
             }
             GroupChange::Begin { is_new, first, progress } => {
                 if progress.turn == 0 && self.groups.get(name, birth).is_none() {

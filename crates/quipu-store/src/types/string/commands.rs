@@ -53,6 +53,7 @@ pub(crate) fn get(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
     reply_with_string(store, args[0], out)
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "all commands have one signature")]
 pub(crate) fn mget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     out.array(args.len());
     for key in args {

@@ -1,6 +1,5 @@
 //! Sorted sets: members and their scores. [`ranges`] has the commands for several members in order.
 
-#![expect(clippy::similar_names, reason = "a store has scores")]
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
 
 pub(crate) mod geo;

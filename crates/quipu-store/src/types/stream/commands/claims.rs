@@ -79,11 +79,11 @@ impl XclaimOptions {
                 () if options.flag("force") => parsed.forces = true,
                 () if options.flag("justid") => parsed.only_ids = true,
                 () if let Some(time) = options.value("idle") => {
-                    parsed.time = Some(now.saturating_sub(number(time, "IDLE")?))
+                    parsed.time = Some(now.saturating_sub(number(time, "IDLE")?));
                 }
                 () if let Some(time) = options.value("time") => parsed.time = Some(number(time, "TIME")?),
                 () if let Some(count) = options.value("retrycount") => {
-                    parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok()
+                    parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok();
                 }
                 () if let Some(last) = options.value("lastid") => parsed.last = id(last, 0)?,
                 () => return Err(ErrorReply::unknown_option("XCLAIM", option)),

@@ -16,7 +16,7 @@ pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         [] => describe(stream, out),
         [full] if is(full, "full") => describe_all(stream, 10, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
-            describe_all(stream, unlimited(usize::try_from(integer(number)?).unwrap_or(10)), out)
+            describe_all(stream, unlimited(usize::try_from(integer(number)?).unwrap_or(10)), out);
         }
         _ => return Err(ErrorReply::MISUSE),
     }

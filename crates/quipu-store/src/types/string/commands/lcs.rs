@@ -94,7 +94,9 @@ impl Common {
         out.array(self.matches.len());
         for (places, length) in &self.matches {
             out.array(2 + usize::from(with_lengths));
-            places.iter().for_each(|place| (place, place + length - 1).write_to(out));
+            for place in places {
+                (place, place + length - 1).write_to(out);
+            }
             if with_lengths {
                 length.write_to(out);
             }

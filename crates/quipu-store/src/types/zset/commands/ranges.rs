@@ -118,7 +118,7 @@ impl<'a> Query<'a> {
             match () {
                 () if !is_stored && options.flag("withscores") => with_scores = true,
                 () if let Some([offset, count]) = options.values("limit", 2) => {
-                    limit = (integer(offset)?, integer(count)?)
+                    limit = (integer(offset)?, integer(count)?);
                 }
                 () if form.is_none() && !is_reversed && options.flag("rev") => is_reversed = true,
                 () if form.is_none() && by == By::Rank && options.flag("bylex") => by = By::Name,
