@@ -43,7 +43,7 @@ fn a_merge_gives_the_same_content_as_the_frames() {
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
             // The same holds for an HLL that a flush has removed.
             let is_close = without_sums(ours) == without_sums(theirs)
-                || ours.is_some_and(|dump| dump.contains("Sketch"))
+                || ours.is_some_and(|dump| dump.contains("Hll"))
                     && story.iter().any(|line| line.contains("FLUSHALL"));
             let is_right = is_same || is_close && may_remove_a_sum(&story, &key);
             assert!(is_right, "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}", story.join("\n"));
