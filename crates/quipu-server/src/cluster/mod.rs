@@ -91,7 +91,7 @@ impl Ranges {
         steady() >= self.echo + FAILURE_TIMEOUT / 3
     }
 
-    /// Notes the ranges whose content this server has, and returns its announcement. Forgets the silent servers.
+    /// Notes the ranges whose data this server has, and returns its announcement. Forgets the silent servers.
     pub(crate) fn announce(&mut self, mut ranges: Vec<u16>, held: Vec<u16>) -> Vec<u8> {
         ranges.retain(|range| !self.leaving.contains(range));
         self.me.ranges = ranges;

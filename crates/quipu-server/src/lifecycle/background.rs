@@ -28,7 +28,7 @@ const MAX_YIELDS: usize = 16;
 /// The number of commands after which a commit does not wait for more. Even larger frames would only need more memory.
 const MAX_GROUP_COMMANDS: u64 = 1000;
 
-/// The size of the chunks in which the content is written; clients are served between them.
+/// The size of the chunks in which the data is written; clients are served between them.
 const CHUNK: usize = 128 << 10;
 
 /// The maximum number of chunks that wait for the disk.
@@ -47,7 +47,9 @@ pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
         return opened.into_iter().for_each(|opened| spawn_shard(server, opened));
     }
     let mut tasks = SmallMap::new();
-    opened.into_iter().for_each(|opened| tasks.insert(opened.range, spawn_movable(server, opened)));
+    for opened in opened {
+        tasks.insert(opened.range, spawn_movable(server, opened));
+    }
     spawn(essential(relay_all(Rc::clone(server))));
     spawn(essential(range_moves::move_all(Rc::clone(server), tasks)));
 }

@@ -17,7 +17,7 @@ use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
 use crate::storage::recovery::{Recovered, recover, save_name};
 
-/// The minimum growth of the WAL, in bytes, after which a snapshot of the content is made.
+/// The minimum growth of the WAL, in bytes, after which a snapshot is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
 
 /// The minimum time between the beginnings of two snapshots, in milliseconds.

@@ -81,7 +81,8 @@ mod tests {
 
     /// Saturates a link for ten seconds. Returns the share of its bandwidth that is used in percent, and the final queueing delay.
     fn saturate(bytes_per_ms: u64, round_trip: usize) -> (u64, u64) {
-        let (mut window, mut delivered) = (Window::new(0), vec![0]);
+        let mut window = Window::new(0);
+        let mut delivered = vec![0];
         for now in 1..=10_000 {
             let room = window.room(now as u64);
             window.send(room, now as u64);

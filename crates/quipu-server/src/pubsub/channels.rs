@@ -82,7 +82,7 @@ impl Channels {
         let kill = |subscriber| self.kill(subscriber);
         match channel {
             Some(channel) => {
-                self.matching(channel).flat_map(|(_, all)| all).filter(has_missed).for_each(kill)
+                self.matching(channel).flat_map(|(_, all)| all).filter(has_missed).for_each(kill);
             }
             None => self.everyone().filter(has_missed).for_each(kill),
         }

@@ -128,7 +128,7 @@ impl Notifier<'_> {
                 (None, Ttl::Never) => self.notify('g', "persist", &name),
                 (None, Ttl::Until(_)) => self.notify('g', "expire", &name),
                 (Some((_, "set")), Ttl::Until(_)) if !before.keeps_expiry => {
-                    self.notify('g', "expire", &name)
+                    self.notify('g', "expire", &name);
                 }
                 _ => {}
             }

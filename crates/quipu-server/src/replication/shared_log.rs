@@ -81,7 +81,7 @@ async fn begin(
         let removed = engine.removed().await?;
         Ok::<_, NatsError>((engine, state, removed))
     };
-    let (engine, (first, last, own), removed) = match connect.await {
+    let (engine, (first, last, own), removed) = match Box::pin(connect).await {
         Ok(connected) => connected,
         Err(error) => {
             shard.get()?.logger.link_state(SHARED_LOG, &error.to_string());

@@ -10,7 +10,7 @@ use crate::shard::Shard;
 /// The beginnings of the fields of the reserved key that hold users, libraries and the hash of the ACL file.
 const FIELDS: [&[u8]; 3] = [b"\0user ", b"\0function ", b"\0aclfile"];
 
-/// The state of the reserved key of each shard that has its content.
+/// The state of the reserved key of each shard that has its data.
 pub(crate) type Merged = Vec<(ReplicaId, u64, u8)>;
 
 impl Server {
@@ -33,7 +33,7 @@ impl Server {
         }
     }
 
-    /// Prepares a shard that has just got its content. It also gets the entries of older releases, which have no revisions.
+    /// Prepares a shard that has just got its data. It also gets the entries of older releases, which have no revisions.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.revisions();
         let first = &mut self.shards.first_mut().site.store;

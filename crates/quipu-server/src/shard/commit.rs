@@ -162,7 +162,7 @@ impl Shard {
             Effect::Answer(number, outcome) => {
                 match self.requests.wake(number) {
                     Some(task) if !self.site.may_forward() => {
-                        global.notifier(&mut self.site.store).report_served(task, &outcome)
+                        global.notifier(&mut self.site.store).report_served(task, &outcome);
                     }
                     Some(_) => {}
                     None => self.notify_progress(),

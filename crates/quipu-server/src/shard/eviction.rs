@@ -2,7 +2,7 @@
 //!
 //! Keys are removed before commands are executed, for a short time. If that does not suffice, a task continues between the turns of
 //! the clients. Commands that need memory wait for it, and all others are executed. They also wait while another thread frees
-//! removed content.
+//! removed values.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub(super) struct Eviction {
     wake: Rc<Notify>,
     /// The time at which the latest warning about full memory was logged.
     warned: Option<u64>,
-    /// Other threads hold clones of this while they free large removed content.
+    /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
 }
 

@@ -25,7 +25,7 @@ impl Shard {
         out: &mut dyn Output,
     ) {
         self.with_events(global, database, command, args, |site| {
-            quipu_store::run(&mut site.store, database, command, &args[1..], out)
+            quipu_store::run(&mut site.store, database, command, &args[1..], out);
         });
     }
 

@@ -1,4 +1,4 @@
-//! `dump.rdb`: the content as a file that Redis 7.0 loads.
+//! `dump.rdb`: the data as a file that Redis 7.0 loads.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter};

@@ -79,7 +79,9 @@ impl PausedScript {
         out.bulk(name.as_bytes());
         out.bulk(b"command");
         out.array(args.len());
-        args.iter().for_each(|arg| out.bulk(arg));
+        for arg in args {
+            out.bulk(arg);
+        }
         out.bulk(b"duration_ms");
         out.integer(i64::try_from(script.since.elapsed().as_millis()).unwrap_or(i64::MAX));
         true

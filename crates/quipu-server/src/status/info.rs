@@ -254,7 +254,7 @@ fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
     });
     let absent =
         format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end() - wal.begin());
-    let absent = site.absent_since_start().into_iter().map(|name| format!("name={name},{absent}"));
+    let absent = site.absent_since_start().map(|name| format!("name={name},{absent}"));
     known.chain(absent).enumerate().for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
 }
 

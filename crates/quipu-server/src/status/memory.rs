@@ -9,7 +9,7 @@ pub(crate) struct MemoryUsage {
     pub(crate) allocated: u64,
     pub(crate) used: u64,
     pub(crate) peak: u64,
-    /// Memory that was allocated before the content was read.
+    /// Memory that was allocated before the data was read.
     pub(crate) startup: u64,
     /// The buffers of clients, and messages that are not sent yet.
     pub(crate) clients: u64,
