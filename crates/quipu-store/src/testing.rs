@@ -2,13 +2,25 @@
 
 use quipu_crdt::{NodeName, ReplicaId};
 
-use crate::{Database, FORMAT, Receipt, Replies, Reply, Store, execute};
+use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
 
 /// Returns an empty store that writes the latest format.
 pub(crate) fn store(name: &str, incarnation: u64) -> Store {
     let mut store = Store::new(id(name, incarnation), 7);
     store.write_format(FORMAT);
     store
+}
+
+/// Returns an empty store that writes the latest format, with its clock at a time.
+pub(crate) fn store_at(name: &str, incarnation: u64, time: u64) -> Store {
+    let mut store = store(name, incarnation);
+    store.set_time(time);
+    store
+}
+
+/// Returns the empty stores of the sites `paris` and `tokyo`.
+pub(crate) fn pair() -> [Store; 2] {
+    ["paris", "tokyo"].map(|name| store(name, 1))
 }
 
 /// Returns the reply to a command.
@@ -26,6 +38,32 @@ pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> 
 /// Returns the reply to a command whose arguments contain no space.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
     call(store, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+}
+
+/// Executes commands that are separated by semicolons.
+pub(crate) fn say_all(store: &mut Store, lines: &str) {
+    lines.split("; ").for_each(|line| _ = say(store, line));
+}
+
+pub(crate) fn ok() -> Reply {
+    Reply::Status("OK".into())
+}
+
+pub(crate) fn bulk(text: &str) -> Reply {
+    Reply::Bulk(text.into())
+}
+
+/// Takes the new frames of a store.
+pub(crate) fn frames_of(store: &mut Store) -> Vec<Frame> {
+    store.take_frames().collect()
+}
+
+/// Lets a store receive frames, all of which it must apply.
+#[track_caller]
+pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
+    for frame in frames {
+        assert_eq!(store.receive(&frame.bytes), Ok(Receipt::Applied));
+    }
 }
 
 /// Returns an empty store that writes the oldest format.

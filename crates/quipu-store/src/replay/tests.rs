@@ -1,13 +1,7 @@
-use crate::testing::{call, say, store};
+use crate::testing::{apply, call, frames_of, pass, say, say_all, store_at};
 use crate::{Database, RESERVED, Reply, Store};
 
 const NOW: u64 = 1_000_000;
-
-fn site(name: &str, incarnation: u64) -> Store {
-    let mut store = store(name, incarnation);
-    store.set_time(NOW);
-    store
-}
 
 fn replay(store: &mut Store, line: &str) -> Result<(), String> {
     crate::replay(store, Database::STORED, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
@@ -16,14 +10,6 @@ fn replay(store: &mut Store, line: &str) -> Result<(), String> {
 fn replay_all(store: &mut Store, lines: &str) {
     for line in lines.split("; ") {
         assert_eq!(replay(store, line), Ok(()), "{line}");
-    }
-}
-
-fn send(from: &mut Store, to: &mut [&mut Store]) {
-    for frame in from.take_frames() {
-        for to in &mut *to {
-            to.receive(&frame.bytes).unwrap();
-        }
     }
 }
 
@@ -43,20 +29,25 @@ fn shown(store: &mut Store, line: &str) -> String {
 #[test]
 fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
     for ending in ["end", "restart", "forget"] {
-        let (mut paris, mut tokyo, mut again) = (site("paris", 1), site("tokyo", 2), site("paris", 3));
+        let [mut paris, mut tokyo, mut again] =
+            [("paris", 1), ("tokyo", 2), ("paris", 3)].map(|(name, start)| store_at(name, start, NOW));
+        let send = |from: &mut Store, to: [&mut Store; 2]| {
+            let frames = frames_of(from);
+            for store in to {
+                apply(store, &frames);
+            }
+        };
         call(&mut paris, &[b"HSET", RESERVED, b"paris", b"here", b"tokyo", b"there"]);
-        replay_all(
-            &mut paris,
-            "HSET long f v; PEXPIREAT long 1000100; SET short v PX 100; PSETEX old 1 v; RENAME old moved",
-        );
-        send(&mut paris, &mut [&mut tokyo, &mut again]);
+        replay_all(&mut paris, "HSET long f v; PEXPIREAT long 1000100; SET short v PX 100");
+        replay_all(&mut paris, "PSETEX old 1 v; RENAME old moved");
+        send(&mut paris, [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "PTTL long"), "100");
         for store in [&mut paris, &mut tokyo, &mut again] {
             store.set_time(NOW + 5000);
         }
         assert!(!tokyo.release_expiries(10) && tokyo.take_frames().next().is_none());
         replay_all(&mut paris, "PEXPIREAT long 1009000 GT");
-        send(&mut paris, &mut [&mut tokyo, &mut again]);
+        send(&mut paris, [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "EXISTS long short moved"), "3");
         assert_eq!(shown(&mut tokyo, "PTTL short"), "0");
         let last = match ending {
@@ -78,14 +69,11 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
 
 #[test]
 fn the_source_does_not_expire_a_key_whose_ttl_a_client_has_replaced() {
-    let mut paris = site("paris", 1);
-    replay_all(
-        &mut paris,
-        "SET kept v PX 5000; SET removed v PX 5000; SET rewritten v PX 5000; SET gone v PX 5000",
-    );
-    for line in ["EXPIRE kept 100 GT", "EXPIRE removed 100", "SET rewritten mine", "PEXPIRE gone 1"] {
-        say(&mut paris, line);
+    let mut paris = store_at("paris", 1, NOW);
+    for key in ["kept", "removed", "rewritten", "gone"] {
+        replay_all(&mut paris, &format!("SET {key} v PX 5000"));
     }
+    say_all(&mut paris, "EXPIRE kept 100 GT; EXPIRE removed 100; SET rewritten mine; PEXPIRE gone 1");
     replay_all(&mut paris, "DEL removed; SET rewritten theirs");
     paris.set_time(NOW + 5000);
     replay_all(&mut paris, "DEL kept; DEL rewritten");
@@ -95,18 +83,16 @@ fn the_source_does_not_expire_a_key_whose_ttl_a_client_has_replaced() {
 
 #[test]
 fn increments_of_all_sites_add_up_with_the_floats_of_the_source() {
-    let (mut paris, mut tokyo) = (site("paris", 1), site("tokyo", 2));
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, NOW));
     replay_all(&mut paris, "SET f 1; HSET h f 1");
-    send(&mut paris, &mut [&mut tokyo]);
+    pass(&mut paris, &mut tokyo);
     for store in [&mut paris, &mut tokyo] {
-        for line in ["INCRBY f 10", "INCRBYFLOAT f 0.5", "HINCRBYFLOAT h f 10"] {
-            say(store, line);
-        }
+        say_all(store, "INCRBY f 10; INCRBYFLOAT f 0.5; HINCRBYFLOAT h f 10");
     }
-    send(&mut tokyo, &mut [&mut paris]);
+    pass(&mut tokyo, &mut paris);
     replay_all(&mut paris, "SET f 101 KEEPTTL; SET f 201 KEEPTTL; HSET h f 101; HINCRBY h f 1");
     replay_all(&mut paris, "HSETEX h KEEPTTL FIELDS 1 f 202");
-    send(&mut paris, &mut [&mut tokyo]);
+    pass(&mut paris, &mut tokyo);
     assert_eq!([shown(&mut tokyo, "GET f"), shown(&mut tokyo, "HGET h f")], ["222", "222"]);
     replay_all(&mut paris, "SET f 5; SET f 6 KEEPTTL; HDEL h f; HSET h f 6");
     assert_eq!([shown(&mut paris, "GET f"), shown(&mut paris, "HGET h f")], ["6", "6"]);
@@ -117,10 +103,9 @@ fn increments_of_all_sites_add_up_with_the_floats_of_the_source() {
 
 #[test]
 fn a_command_that_clients_have_disturbed_is_reported() {
-    let mut paris = site("paris", 1);
+    let mut paris = store_at("paris", 1, NOW);
     replay_all(&mut paris, "RPUSH jobs a b c; LPOP jobs; XADD s 1-1 a 1");
-    say(&mut paris, "LPOP jobs");
-    say(&mut paris, "XADD s 2-1 a mine");
+    say_all(&mut paris, "LPOP jobs; XADD s 2-1 a mine");
     assert!(replay(&mut paris, "LPOP jobs").unwrap_err().contains("both sides"));
     assert!(replay(&mut paris, "XADD s 2-1 a theirs").unwrap_err().contains("new ID"));
 }
@@ -153,16 +138,11 @@ const COMMANDS: &str = "\
 fn commands_of_newer_servers_have_their_effect() {
     for line in COMMANDS.lines().map(str::trim) {
         let [commands, read, reply] = line.split(" | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
-        let mut store = site("paris", 1);
+        let mut store = store_at("paris", 1, NOW);
         if line.contains(" ids ") && !line.contains("idmp") {
             (1..=4).for_each(|n| _ = say(&mut store, &format!("XADD ids 1-{n} a {n}")));
-            for line in [
-                "XGROUP CREATE ids acked 0",
-                "XREADGROUP GROUP acked c COUNT 3 STREAMS ids >",
-                "XACK ids acked 1-3",
-            ] {
-                say(&mut store, line);
-            }
+            say_all(&mut store, "XGROUP CREATE ids acked 0; XREADGROUP GROUP acked c COUNT 3 STREAMS ids >");
+            say(&mut store, "XACK ids acked 1-3");
         }
         for command in commands.split("; ") {
             let result = replay(&mut store, command.trim_start_matches('!'));

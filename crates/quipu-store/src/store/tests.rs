@@ -9,20 +9,21 @@ mod homes;
 mod ids;
 mod merges;
 mod restarts;
-mod starts;
 
 use quipu_crdt::NodeName;
 
 use super::outbox::MAX_FRAME;
 use super::*;
-use crate::testing::{id, pass, restored, say as call};
+use crate::testing::{
+    apply, bulk, frames_of, id, ok, old_store, pair, pass, restored, say, say_all, store, store_at,
+};
 use crate::{Cursor, FORMAT, Frame, Reply};
 
 const SITES: usize = 3;
 
 /// The history of counters, for the specification: increments, and commands that clear them.
 #[derive(Default)]
-struct History {
+struct CounterHistory {
     /// Key, site, number among the site's operations, and the increment.
     increments: Vec<(usize, usize, usize, i64)>,
     /// Key, site, number, and how many operations of each site the clearing one had seen.
@@ -31,8 +32,9 @@ struct History {
 
 struct Site {
     store: Store,
-    log: Vec<Vec<u8>>,
-    /// Number of frames read from each site's log.
+    /// The frames that the site has made, each with the number of its operations until then.
+    frames: Vec<(Frame, usize)>,
+    /// Number of frames read from each site.
     read: [usize; SITES],
     /// The operations in the frames that were applied, per site.
     seen: [usize; SITES],
@@ -40,15 +42,14 @@ struct Site {
 
 struct Cluster {
     sites: Vec<Site>,
-    /// Number of operations that a site had made when it sealed a frame, by site and frame.
-    made: Vec<Vec<usize>>,
-    history: History,
+    history: CounterHistory,
     rng: fastrand::Rng,
 }
 
 /// Returns a random command on a list. Some have errors as replies.
 fn list_command(rng: &mut fastrand::Rng, key: &str) -> String {
-    let (value, other, index) = (rng.u8(..4), rng.u8(..4), rng.i8(-2..3));
+    let [value, other] = [rng.u8(..4), rng.u8(..4)];
+    let index = rng.i8(-2..3);
     match rng.u8(..10) {
         0 | 1 => format!("RPUSH {key} {value} {other}"),
         2 => format!("LPUSH {key} {value} {other}"),
@@ -64,7 +65,7 @@ fn list_command(rng: &mut fastrand::Rng, key: &str) -> String {
 
 /// Returns a random command on a stream. Some have errors as replies.
 fn stream_command(rng: &mut fastrand::Rng, key: &str) -> String {
-    let (id, other) = (rng.u8(1..6), rng.u8(1..6));
+    let [id, other] = [rng.u8(1..6), rng.u8(1..6)];
     match rng.u8(..16) {
         8 => format!("XGROUP CREATE {key} g {id}"),
         9 => format!("XGROUP SETID {key} g {id}-{other}"),
@@ -87,18 +88,14 @@ fn stream_command(rng: &mut fastrand::Rng, key: &str) -> String {
 impl Cluster {
     fn new(seed: u64) -> Self {
         let site = |index: usize| {
-            let mut store = Store::new(ReplicaId::new(NodeName::new(&format!("s{index}")), seed), seed);
+            let mut store = Store::new(id(&format!("s{index}"), seed), seed);
             // Half of the clusters write the newest format, and use expiries that pass.
             store.write_format(if seed.is_multiple_of(2) { OLDEST } else { FORMAT });
             store.set_time(10_000);
-            Site { store, log: Vec::new(), read: [0; SITES], seen: [0; SITES] }
+            Site { store, frames: Vec::new(), read: [0; SITES], seen: [0; SITES] }
         };
-        Self {
-            sites: (0..SITES).map(site).collect(),
-            made: vec![Vec::new(); SITES],
-            history: History::default(),
-            rng: fastrand::Rng::with_seed(seed),
-        }
+        let sites = (0..SITES).map(site).collect();
+        Self { sites, history: CounterHistory::default(), rng: fastrand::Rng::with_seed(seed) }
     }
 
     fn step(&mut self) -> String {
@@ -110,7 +107,9 @@ impl Cluster {
         if self.sites[site].store.format() == FORMAT && self.rng.bool() {
             return self.expire(site);
         }
-        let (key, other, number) = (self.rng.usize(..2), self.rng.u8(..4), self.rng.i64(-5..9));
+        let key = self.rng.usize(..2);
+        let other = self.rng.u8(..4);
+        let number = self.rng.i64(-5..9);
         let command = match self.rng.u8(..41) {
             35.. => ids::command(&mut self.rng, &format!("i{key}")),
             31.. => stream_command(&mut self.rng, &format!("x{key}")),
@@ -147,7 +146,7 @@ impl Cluster {
         } else if command == "FLUSHALL" {
             self.history.clears.extend((0..2).map(|key| (key, site, made, here.seen)));
         }
-        let reply = call(&mut here.store, &command);
+        let reply = say(&mut here.store, &command);
         format!("s{site}: {command} -> {reply:?}")
     }
 
@@ -163,7 +162,9 @@ impl Cluster {
     /// converge all the same.
     fn expire(&mut self, site: usize) -> String {
         self.seal(site);
-        let (key, part, number) = (self.rng.usize(..2), self.rng.u8(..3), self.rng.u64(1..9));
+        let key = self.rng.usize(..2);
+        let part = self.rng.u8(..3);
+        let number = self.rng.u64(1..9);
         let store = &mut self.sites[site].store;
         let now = store.now();
         let command = match self.rng.u8(..28) {
@@ -196,16 +197,13 @@ impl Cluster {
             _ if part == 0 => format!("PEXPIRE f{key} {}", 1000 * number),
             _ => format!("PEXPIRE e{key} {}", 1000 * number),
         };
-        let reply = call(store, &command);
+        let reply = say(store, &command);
         format!("s{site} at {now}: {command} -> {reply:?}")
     }
 
     fn seal(&mut self, site: usize) {
         let here = &mut self.sites[site];
-        for frame in here.store.take_frames() {
-            here.log.push(frame.bytes);
-            self.made[site].push(here.seen[site]);
-        }
+        here.frames.extend(here.store.take_frames().map(|frame| (frame, here.seen[site])));
     }
 
     /// Delivers some of another site's frames in order. Some may arrive before frames that they depend on.
@@ -213,66 +211,60 @@ impl Cluster {
         let from = (to + self.rng.usize(1..SITES)) % SITES;
         self.seal(from);
         self.seal(to);
-        let until = self.sites[from].log.len().min(self.sites[to].read[from] + self.rng.usize(1..4));
+        let until = self.sites[from].frames.len().min(self.sites[to].read[from] + self.rng.usize(1..4));
         let mut said = format!("s{to} reads s{from}:");
         for index in self.sites[to].read[from]..until {
-            let frame = self.sites[from].log[index].clone();
+            let (frame, made) = self.sites[from].frames[index].clone();
             // Changes caused by the previous frame go into a frame of their own.
             self.seal(to);
-            let receipt = self.sites[to].store.receive(&frame).unwrap();
+            let receipt = self.sites[to].store.receive(&frame.bytes).unwrap();
             said.extend([" ", &index.to_string(), " ", &format!("{receipt:?}")]);
             if receipt == Receipt::Early {
                 break;
             }
             self.sites[to].read[from] = index + 1;
-            self.sites[to].seen[from] = self.made[from][index];
+            self.sites[to].seen[from] = made;
         }
         said
     }
 
-    fn number_increments(&mut self) {
+    /// Delivers frames until every site has all of them.
+    fn heal(&mut self) {
         // Frames of one round can cause further ones, in which sites drop increments that others have removed.
         for _ in 0..100 {
-            for site in 0..SITES {
-                self.seal(site);
-            }
-            let all = |site: &Site| (0..SITES).all(|from| site.read[from] == self.sites[from].log.len());
-            if self.sites.iter().enumerate().all(|(at, site)| {
-                (0..SITES)
-                    .filter(|from| *from != at)
-                    .all(|from| site.read[from] == self.sites[from].log.len())
-            }) || self.sites.iter().all(all)
-            {
+            (0..SITES).for_each(|site| self.seal(site));
+            let has = |to: usize, from: usize| {
+                to == from || self.sites[to].read[from] == self.sites[from].frames.len()
+            };
+            if (0..SITES).all(|to| (0..SITES).all(|from| has(to, from))) {
                 return;
             }
-            for _ in 0..SITES * SITES {
-                for to in 0..SITES {
-                    self.deliver(to);
-                }
-            }
+            (0..SITES * SITES * SITES).for_each(|turn| _ = self.deliver(turn % SITES));
         }
         panic!("the sites do not come to rest");
     }
 
-    fn check(&mut self) -> Result<(), String> {
+    /// Returns the frames of all sites.
+    fn frames(&self) -> Vec<Frame> {
+        self.sites.iter().flat_map(|site| &site.frames).map(|(frame, _)| frame.clone()).collect()
+    }
+
+    /// Checks that every site shows the counters that its history says.
+    fn check(&mut self, seed: u64, story: &[String]) {
         for (at, site) in self.sites.iter_mut().enumerate() {
             for key in 0..2 {
-                let want = self.history.sum(key, &site.seen);
-                let shown = match call(&mut site.store, &format!("GET c{key}")) {
-                    Reply::Bulk(value) => String::from_utf8(value).unwrap().parse().unwrap(),
-                    Reply::Null => 0,
-                    other => return Err(format!("{other:?}")),
+                let shown = match say(&mut site.store, &format!("GET c{key}")) {
+                    Reply::Null => bulk("0"),
+                    reply => reply,
                 };
-                if want != shown {
-                    return Err(format!("s{at} shows c{key} = {shown}, its history says {want}"));
-                }
+                let sum = self.history.sum(key, &site.seen).to_string();
+                assert_eq!(shown, bulk(&sum), "seed {seed}: c{key} at s{at}\n{}", story.join("\n"));
             }
         }
-        Ok(())
     }
 }
 
-impl History {
+impl CounterHistory {
     /// Returns the sum of the known increments that no known clearing command had seen.
     fn sum(&self, key: usize, known: &[usize; SITES]) -> i64 {
         let clears: Vec<_> =
@@ -291,12 +283,10 @@ fn counters_show_what_their_history_says_and_sites_converge() {
         let mut story = Vec::new();
         for _ in 0..cluster.rng.usize(5..60) {
             story.push(cluster.step());
-            let result = cluster.check();
-            assert!(result.is_ok(), "seed {seed}: {}\n{}", result.unwrap_err(), story.join("\n"));
+            cluster.check(seed, &story);
         }
-        cluster.number_increments();
-        let result = cluster.check();
-        assert!(result.is_ok(), "seed {seed}: {}\n{}", result.unwrap_err(), story.join("\n"));
+        cluster.heal();
+        cluster.check(seed, &story);
         let [a, b, c] = [0, 1, 2].map(|site| cluster.sites[site].store.dump());
         assert_eq!(a, b, "seed {seed}\n{}", story.join("\n"));
         assert_eq!(b, c, "seed {seed}\n{}", story.join("\n"));
@@ -309,11 +299,8 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         let mut cluster = Cluster::new(seed);
         (0..40).for_each(|_| _ = cluster.step());
         cluster.seal(0);
-        // The frames that site 0 has applied, in the order of its log.
-        let source = &cluster.sites[0].store;
-        let (head, version) = (source.snapshot_head(), source.version());
-        let me = id("copy", 1);
-        let mut snapshot = Store::restore(me, 3, &head).unwrap();
+        let version = cluster.sites[0].store.version();
+        let mut snapshot = Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
             let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
@@ -326,16 +313,13 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
                 cluster.seal(0);
             }
         }
-        let mut log: Vec<_> = cluster.sites.iter().flat_map(|site| site.log.clone()).collect();
+        let mut frames = cluster.frames();
         // Both stores receive all frames repeatedly. Known frames are skipped, early ones wait, and some cause further
         // frames.
         while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
             let source = &mut cluster.sites[0].store;
-            let applied = |store: &mut Store| {
-                log.iter().filter(|frame| store.receive(frame) == Ok(Receipt::Applied)).count()
-            };
-            let moved = applied(source) + applied(&mut snapshot);
-            log.extend(source.take_frames().chain(snapshot.take_frames()).map(|frame| frame.bytes));
+            let moved = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);
+            frames.extend(source.take_frames().chain(snapshot.take_frames()));
             if moved == 0 && snapshot.version() == source.version() {
                 break;
             }
@@ -347,36 +331,37 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
 #[test]
 fn a_snapshot_of_large_keys_consists_of_small_chunks() {
     const CHUNK: usize = 10_000;
-    let mut store = restart(&[], 1);
-    store.write_format(FORMAT);
+    let mut store = store("s", 1);
     for number in 0..2000 {
         let long = "x".repeat(number % 100);
-        call(&mut store, &format!("HSET values {number} {long}"));
-        call(&mut store, &format!("HINCRBY counters {long}{number} 1"));
-        call(&mut store, &format!("SADD set {long}{number}"));
-        call(&mut store, &format!("ZADD scores {number} {long}{number}"));
-        call(&mut store, &format!("RPUSH list {long}{number}"));
-        call(&mut store, &format!("XADD stream * field {long}{number}"));
+        say(&mut store, &format!("HSET values {number} {long}"));
+        say(&mut store, &format!("HINCRBY counters {long}{number} 1"));
+        say(&mut store, &format!("SADD set {long}{number}"));
+        say(&mut store, &format!("ZADD scores {number} {long}{number}"));
+        say(&mut store, &format!("RPUSH list {long}{number}"));
+        say(&mut store, &format!("XADD stream * field {long}{number}"));
     }
     _ = store.take_frames().count();
     // A chunk of a list or a stream can have 4 KB.
     assert!(store.chunks(CHUNK).all(|chunk| chunk.len() < CHUNK * 3 / 2));
-    let snapshot = restored(&store, "s", 1);
-    assert_eq!(snapshot.dump(), store.dump());
+    assert_eq!(restored(&store, "s", 1).dump(), store.dump());
+}
+
+/// Offers frames to a store, and returns how many of them it has applied.
+fn apply_possible(store: &mut Store, frames: &[Frame]) -> usize {
+    frames.iter().filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)).count()
 }
 
 /// Starts a site again: a new incarnation, with the frames of the earlier ones.
-fn restart(log: &[Vec<u8>], incarnation: u64) -> Store {
-    let mut store = Store::new(id("s", incarnation), incarnation);
-    for frame in log {
-        assert_eq!(store.receive(frame), Ok(Receipt::Applied));
-    }
+fn restart(site: &str, incarnation: u64, frames: &[Frame]) -> Store {
+    let mut store = Store::new(id(site, incarnation), 7);
+    apply(&mut store, frames);
     store
 }
 
 #[test]
 fn a_clock_that_was_wrong_can_be_corrected() {
-    let mut store = Store::new(id("s", 1), 7);
+    let mut store = old_store("s");
     for (clock, time) in
         [(1_000_000, 1_000_000), (999_000, 1_000_000), (9_000_000, 9_000_000), (1_001_000, 1_001_000)]
     {
@@ -399,16 +384,10 @@ fn a_site_that_is_filled_keeps_its_own_clock() {
 fn many_changes_of_one_command_become_several_frames() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
     let name = "x".repeat(MAX_FRAME / 10);
-    (0..30).for_each(|key| _ = call(&mut store, &format!("SET {name}{key} v")));
-    call(&mut store, "FLUSHALL");
-    let frames: Vec<Frame> = store.take_frames().collect();
+    (0..30).for_each(|key| _ = say(&mut store, &format!("SET {name}{key} v")));
+    say(&mut store, "FLUSHALL");
+    let frames = frames_of(&mut store);
     assert!(frames.iter().all(|frame| frame.bytes.len() < 2 * MAX_FRAME), "{}", frames.len());
-    for frame in &frames {
-        assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
-    }
+    apply(&mut other, &frames);
     assert_eq!((other.version(), other.len()), (store.version(), 0));
-}
-
-fn pair() -> [Store; 2] {
-    ["paris", "tokyo"].map(|name| crate::testing::store(name, 1))
 }

@@ -1,61 +1,54 @@
 //! Bits of strings.
 
-use super::{call, pair, pass};
-use crate::{FORMAT, Reply, Store};
+use super::*;
 
 fn size_of_bits(store: &Store) -> usize {
-    let content = store.get(b"k").unwrap();
-    content.object().unwrap().scalar.size()
+    store.get(b"k").unwrap().object().unwrap().scalar.size()
 }
 
 #[test]
 fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
-    let [mut paris, mut tokyo] = pair();
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, 1_000));
     let others = [tokyo.id().node];
-    for store in [&mut paris, &mut tokyo] {
-        store.write_format(FORMAT);
-        store.set_time(1_000);
-    }
-    (0..100).for_each(|bit| _ = call(&mut paris, &format!("SETBIT k {bit} {}", bit % 2)));
+    (0..100).for_each(|bit| _ = say(&mut paris, &format!("SETBIT k {bit} {}", bit % 2)));
     pass(&mut paris, &mut tokyo);
     paris.settle(&others);
-    call(&mut paris, "SETBIT k 100 1");
+    say(&mut paris, "SETBIT k 100 1");
     assert!(size_of_bits(&paris) > 50 * 16, "tokyo could still remove the string without some bits");
     for store in [&mut paris, &mut tokyo] {
         store.set_time(3_000);
-        call(store, "INCR n");
+        say(store, "INCR n");
     }
     pass(&mut tokyo, &mut paris);
     paris.settle(&others);
-    call(&mut paris, "SETBIT k 102 1");
+    say(&mut paris, "SETBIT k 102 1");
     assert!(size_of_bits(&paris) < 50, "{}", size_of_bits(&paris));
-    assert_eq!(call(&mut paris, "BITCOUNT k"), Reply::Integer(52));
+    assert_eq!(say(&mut paris, "BITCOUNT k"), Reply::Integer(52));
     pass(&mut paris, &mut tokyo);
     assert_eq!(paris.dump(), tokyo.dump());
 }
 
 #[test]
 fn a_site_without_others_stores_a_string_as_it_is() {
-    let [mut paris, _] = pair();
-    paris.write_format(FORMAT);
+    let mut paris = store("paris", 1);
     paris.settle(&[]);
-    call(&mut paris, &format!("SET k {}", "x".repeat(1000)));
-    (0..4000).for_each(|bit| _ = call(&mut paris, &format!("SETBIT k {} {}", 2 * bit, bit % 2)));
+    say(&mut paris, &format!("SET k {}", "x".repeat(1000)));
+    (0..4000).for_each(|bit| _ = say(&mut paris, &format!("SETBIT k {} {}", 2 * bit, bit % 2)));
     assert_eq!(size_of_bits(&paris), 1000);
-    assert_eq!(call(&mut paris, "STRLEN k"), Reply::Integer(1000));
-    call(&mut paris, "APPEND k y");
-    assert_eq!(call(&mut paris, "GETBIT k 8007"), Reply::Integer(1));
+    assert_eq!(say(&mut paris, "STRLEN k"), Reply::Integer(1000));
+    say(&mut paris, "APPEND k y");
+    assert_eq!(say(&mut paris, "GETBIT k 8007"), Reply::Integer(1));
 }
 
 #[test]
 fn bits_of_an_unknown_site_can_still_be_removed() {
     let [mut paris, mut tokyo] = pair();
     paris.settle(&[]);
-    call(&mut paris, "SETBIT k 1 1");
-    call(&mut tokyo, "SETBIT k 2 1");
+    say(&mut paris, "SETBIT k 1 1");
+    say(&mut tokyo, "SETBIT k 2 1");
     pass(&mut tokyo, &mut paris);
-    call(&mut tokyo, "DEL k");
+    say(&mut tokyo, "DEL k");
     pass(&mut tokyo, &mut paris);
-    let bits = [1, 2].map(|bit| call(&mut paris, &format!("GETBIT k {bit}")));
+    let bits = [1, 2].map(|bit| say(&mut paris, &format!("GETBIT k {bit}")));
     assert_eq!(bits, [1, 0].map(Reply::Integer));
 }

@@ -1,7 +1,6 @@
 //! Increments that count once.
 
 use super::*;
-use crate::testing::{say, store};
 
 /// Returns a random command on a counter whose increments have ids.
 pub(crate) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
@@ -16,17 +15,18 @@ pub(crate) fn command(rng: &mut fastrand::Rng, key: &str) -> String {
     }
 }
 
+/// Increments the counter `k` once for each of some ids.
+fn count(site: &mut Store, ids: usize) {
+    (0..ids).for_each(|id| _ = say(site, &format!("QUIPU.INCRBY k 1 ID {id}")));
+}
+
 /// Passes the frames of both sites on.
-fn heal(sites: &mut [Store; 2]) {
+fn heal([one, other]: &mut [Store; 2]) {
     for _ in 0..2 {
-        for (from, to) in [(0, 1), (1, 0)] {
-            let frames: Vec<Frame> = sites[from].take_frames().collect();
-            for frame in frames {
-                assert!(sites[to].receive(&frame.bytes).is_ok());
-            }
-        }
+        pass(one, other);
+        pass(other, one);
     }
-    assert_eq!(sites[0].dump(), sites[1].dump());
+    assert_eq!(one.dump(), other.dump());
 }
 
 /// Lets both sites forget old ids at a time.
@@ -42,16 +42,12 @@ fn forget(sites: &mut [Store; 2], now: u64) {
 #[test]
 fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
     const HOUR: u64 = 3_600_000;
-    let mut sites = [store("a", 1), store("b", 2)];
+    let mut sites = [store_at("a", 1, HOUR), store_at("b", 2, HOUR)];
     for site in &mut sites {
-        site.set_time(HOUR);
         site.remember_ids(HOUR);
-        for id in 0..100 {
-            say(site, &format!("QUIPU.INCRBY k 1 ID {id}"));
-        }
+        count(site, 100);
     }
-    say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1");
-    say(&mut sites[0], "DEL gone");
+    say_all(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1; DEL gone");
     forget(&mut sites, 2 * HOUR - 1000);
     assert_eq!(sites[0].keys.remembered(), 2);
     assert_eq!(say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1"), Reply::Integer(0));
@@ -59,23 +55,21 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
     forget(&mut sites, 3 * HOUR);
     for site in &mut sites {
         assert_eq!(site.keys.remembered(), 1);
-        assert_eq!(say(site, "GET k"), Reply::Bulk("100".into()));
+        assert_eq!(say(site, "GET k"), bulk("100"));
     }
     // The id is new again, and the other site accepts that.
     assert_eq!(say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"), Reply::Integer(101));
     heal(&mut sites);
-    assert_eq!(say(&mut sites[1], "GET k"), Reply::Bulk("101".into()));
+    assert_eq!(say(&mut sites[1], "GET k"), bulk("101"));
 }
 
 #[test]
 fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
-    let (mut site, mut other) = (store("a", 1), store("b", 2));
+    let mut site = store("a", 1);
+    let mut other = store_at("b", 2, 2_000_000);
     site.remember_ids(1000);
-    other.set_time(2_000_000);
     say(&mut other, "INCR n");
-    for frame in other.take_frames() {
-        assert_eq!(site.receive(&frame.bytes), Ok(Receipt::Applied));
-    }
+    apply(&mut site, &frames_of(&mut other));
     say(&mut site, "QUIPU.INCRBY k 1 ID x");
     let mut forgets = |now: u64, others: &[NodeName], known_by_all: &VersionVector| {
         site.set_time(now);
@@ -84,8 +78,7 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
     };
     assert!(!forgets(3_000_000, &["b".into()], &VersionVector::default()));
     // A forgotten site can return within a month.
-    let last = quipu_crdt::Dot::new(ReplicaId::new("a".into(), 1), 99.try_into().unwrap());
-    let all = VersionVector::up_to(last);
+    let all = VersionVector::up_to(quipu_crdt::Dot::new(id("a", 1), 99.try_into().unwrap()));
     assert!(!forgets(4_000_000, &[], &all));
     assert!(forgets(32 * 24 * 3_600_000, &[], &all));
 }
@@ -93,11 +86,7 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
 #[test]
 fn snapshots_have_the_ids_and_the_increments_that_do_not_count() {
     let mut sites = [store("a", 1), store("b", 2)];
-    for id in 0..200 {
-        for site in &mut sites {
-            say(site, &format!("QUIPU.INCRBY k 1 ID {id}"));
-        }
-    }
+    sites.iter_mut().for_each(|site| count(site, 200));
     heal(&mut sites);
     assert!(sites[0].chunks(1000).count() > 5);
     let mut snapshot = restored(&sites[0], "c", 3);

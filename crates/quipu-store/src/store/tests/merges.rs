@@ -4,7 +4,7 @@ use super::*;
 
 /// Returns true if the story can have removed a sum under a key. A merge then cannot always tell how much of it was removed.
 fn may_remove_a_sum(story: &[String], key: &str) -> bool {
-    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|arg| line.contains(arg));
+    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|word| line.contains(word));
     story.iter().filter(concerns).any(|line| !line.contains("INCR"))
 }
 
@@ -15,37 +15,32 @@ fn without_sums(dump: Option<&String>) -> Option<String> {
 
 #[test]
 fn a_merge_gives_the_same_content_as_the_frames() {
-    let (mut keys, mut inexact) = (0, 0);
+    let mut keys = 0;
+    let mut inexact = 0;
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
         let mut story: Vec<String> = (0..cluster.rng.usize(5..60)).map(|_| cluster.step()).collect();
         (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.seal(site));
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
-        let (mut merged, mut replayed) = (restored(one, "copy", 1), restored(one, "copy", 1));
+        let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
         merged.merge(other.snapshot()).unwrap();
         assert!(merged.knows(&one.version()) && merged.knows(&other.version()));
         assert_eq!((merged.version().of(merged.id()), merged.take_frames().count()), (1, 0));
-        let frames = cluster
-            .sites
-            .iter()
-            .flat_map(|site| &site.log)
-            .map(|bytes| Frame::from_bytes(bytes.clone()).unwrap());
-        let frames: Vec<_> =
-            frames.filter(|frame| other.version().of(frame.incarnation) >= frame.last).collect();
-        while frames.iter().filter(|frame| replayed.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0
-        {
-        }
-        let (merged, replayed) = (merged.dump(), replayed.dump());
+        let mut frames = cluster.frames();
+        frames.retain(|frame| other.version().of(frame.incarnation) >= frame.last);
+        while apply_possible(&mut replayed, &frames) > 0 {}
+        let [merged, replayed] = [merged.dump(), replayed.dump()];
         for name in merged.keys().chain(replayed.keys()) {
-            let (key, is_same) = (String::from_utf8_lossy(name), merged.get(name) == replayed.get(name));
-            (keys, inexact) = (keys + 1, inexact + u32::from(!is_same));
+            let key = String::from_utf8_lossy(name);
             let [ours, theirs] = [merged.get(name), replayed.get(name)];
-            // The same holds for an HLL that a flush has removed.
+            keys += 1;
+            inexact += u32::from(ours != theirs);
+            // A merge is also inexact for an HLL that a flush has removed.
             let is_close = without_sums(ours) == without_sums(theirs)
                 || ours.is_some_and(|dump| dump.contains("Hll"))
                     && story.iter().any(|line| line.contains("FLUSHALL"));
-            let is_right = is_same || is_close && may_remove_a_sum(&story, &key);
+            let is_right = ours == theirs || is_close && may_remove_a_sum(&story, &key);
             assert!(is_right, "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}", story.join("\n"));
         }
     }
@@ -55,15 +50,15 @@ fn a_merge_gives_the_same_content_as_the_frames() {
 #[test]
 fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
     let [mut paris, mut tokyo] = pair();
-    call(&mut paris, "PFADD p old");
+    say(&mut paris, "PFADD p old");
     pass(&mut paris, &mut tokyo);
-    call(&mut tokyo, "FLUSHALL");
-    call(&mut paris, "PFADD p new");
+    say(&mut tokyo, "FLUSHALL");
+    say(&mut paris, "PFADD p new");
     // Tokyo's share of the HLL begins with this addition, and that of paris with the first.
     pass(&mut paris, &mut tokyo);
     for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
         let mut merged = restored(one, "copy", 1);
         merged.merge(other.snapshot()).unwrap();
-        assert_eq!(call(&mut merged, "PFADD p new"), Reply::Integer(0));
+        assert_eq!(say(&mut merged, "PFADD p new"), Reply::Integer(0));
     }
 }

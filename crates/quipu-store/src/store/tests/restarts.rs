@@ -5,49 +5,44 @@ use crate::types::SortedSet;
 
 #[test]
 fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
-    let (least, max) = (i64::MIN, i64::MAX);
-    let value = |store: &mut Store| call(store, "GET n");
+    let max = i64::MAX;
     // Increments of one frame, and of a frame each.
     for seals in [false, true] {
-        let (mut store, mut log) = (restart(&[], 1), Vec::new());
+        let mut store = old_store("s");
+        let mut wal = Vec::new();
         let mut run = |line: &str| {
-            call(&mut store, line);
+            say(&mut store, line);
             if seals {
-                log.extend(store.take_frames().map(|frame| frame.bytes));
+                wal.extend(store.take_frames());
             }
-            value(&mut store)
+            say(&mut store, "GET n")
         };
-        run(&format!("SET n {least}"));
+        run(&format!("SET n {}", i64::MIN));
         run(&format!("INCRBY n {max}"));
-        assert_eq!(run(&format!("INCRBY n {max}")), Reply::Bulk((max - 1).to_string().into()));
+        assert_eq!(run(&format!("INCRBY n {max}")), bulk(&(max - 1).to_string()));
         // The sum still needs more than 64 bits, and then no longer.
         run("DECR n");
         run("INCR other");
-        assert_eq!(run(&format!("DECRBY n {max}")), Reply::Bulk("-2".into()));
+        assert_eq!(run(&format!("DECRBY n {max}")), bulk("-2"));
         run(&format!("INCRBY n {max}"));
-        log.extend(store.take_frames().map(|frame| frame.bytes));
-        let mut again = restart(&log, 2);
-        assert_eq!(value(&mut again), Reply::Bulk((max - 2).to_string().into()), "{seals}");
-        assert_eq!(call(&mut again, "GET other"), Reply::Bulk("1".into()));
+        wal.extend(store.take_frames());
+        let mut again = restart("s", 2, &wal);
+        assert_eq!(say(&mut again, "GET n"), bulk(&(max - 2).to_string()), "{seals}");
+        assert_eq!(say(&mut again, "GET other"), bulk("1"));
         assert_eq!(again.dump(), store.dump());
     }
 }
 
 #[test]
-fn changes_of_many_counters_in_one_frame_are_in_the_log() {
+fn changes_of_many_counters_in_one_frame_are_in_the_wal() {
     const MANY: usize = 5000;
-    for changed in ["DEL", "INCRBYFLOAT"] {
-        let mut store = restart(&[], 1);
-        (0..MANY).for_each(|key| _ = call(&mut store, &format!("INCRBY n{key} 2")));
+    for (changed, rest) in [("DEL", ""), ("INCRBYFLOAT", " 0.5")] {
+        let mut store = old_store("s");
+        (0..MANY).for_each(|key| _ = say(&mut store, &format!("INCRBY n{key} 2")));
         for key in (0..MANY).filter(|key| key % 3 > 0) {
-            call(
-                &mut store,
-                &if changed == "DEL" { format!("DEL n{key}") } else { format!("INCRBYFLOAT n{key} 0.5") },
-            );
-            call(&mut store, &format!("INCR n{}", key / 2));
+            say_all(&mut store, &format!("{changed} n{key}{rest}; INCR n{}", key / 2));
         }
-        let log: Vec<_> = store.take_frames().map(|frame| frame.bytes).collect();
-        let again = restart(&log, 2);
+        let again = restart("s", 2, &frames_of(&mut store));
         assert_eq!(again.version(), store.version());
         assert_eq!(again.dump(), store.dump(), "{changed}");
     }
@@ -55,49 +50,65 @@ fn changes_of_many_counters_in_one_frame_are_in_the_log() {
 
 #[test]
 fn restarts_do_not_make_counters_grow() {
-    let mut log = Vec::new();
+    let mut wal = Vec::new();
     for incarnation in 1..20 {
-        let mut store = restart(&log, incarnation);
+        let mut store = restart("s", incarnation, &wal);
         store.fold_earlier_incarnations(&store.version());
-        call(&mut store, "INCR n");
-        call(&mut store, "HINCRBY h f 1");
+        say_all(&mut store, "INCR n; HINCRBY h f 1");
         store.write_format(FORMAT);
-        call(&mut store, "ZINCRBY z 1 m");
+        say(&mut store, "ZINCRBY z 1 m");
         let scalar = store.get(b"z").and_then(|content| content.part::<SortedSet>()?.scalar(b"m"));
-        assert!(scalar.unwrap().parts().count() <= 2, "life {incarnation}");
-        assert_eq!(call(&mut store, "ZSCORE z m"), Reply::Bulk(incarnation.to_string().into()));
-        assert_eq!(call(&mut store, "GET n"), Reply::Bulk(incarnation.to_string().into()));
-        assert_eq!(call(&mut store, "HGET h f"), Reply::Bulk(incarnation.to_string().into()));
-        log.extend(store.take_frames().map(|frame| frame.bytes));
+        assert!(scalar.unwrap().parts().count() <= 2, "incarnation {incarnation}");
+        assert_eq!(say(&mut store, "ZSCORE z m"), bulk(&incarnation.to_string()));
+        assert_eq!(say(&mut store, "GET n"), bulk(&incarnation.to_string()));
+        assert_eq!(say(&mut store, "HGET h f"), bulk(&incarnation.to_string()));
+        wal.extend(store.take_frames());
         let Some(Content::Counter(partials)) = store.keys.content(b"n") else { panic!("a large counter") };
-        assert!(partials.len() <= 2, "life {incarnation}");
+        assert!(partials.len() <= 2, "incarnation {incarnation}");
     }
 }
 
 #[test]
 fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
-    let mut log = Vec::new();
+    let mut wal = Vec::new();
     for incarnation in 1..=20 {
         // A site without others does not fold its increments.
-        let mut store = restart(&log, incarnation);
-        call(&mut store, "INCR n");
-        call(&mut store, "INCR n");
-        log.extend(store.take_frames().map(|frame| frame.bytes));
+        let mut store = restart("s", incarnation, &wal);
+        say_all(&mut store, "INCR n; INCR n");
+        wal.extend(store.take_frames());
     }
-    let mut store = restart(&log, 21);
+    let mut store = restart("s", 21, &wal);
     assert!(matches!(store.keys.content(b"n"), Some(Content::Counter(partials)) if partials.len() == 20));
-    assert_eq!(call(&mut store, "INCR n"), Reply::Integer(41));
-    call(&mut store, "DEL n");
+    assert_eq!(say(&mut store, "INCR n"), Reply::Integer(41));
+    say(&mut store, "DEL n");
     assert_eq!(store.keys.remembered(), 0);
 }
 
 #[test]
 fn nothing_is_left_of_a_removed_counter_of_an_earlier_incarnation() {
-    let mut store = restart(&[], 1);
-    call(&mut store, "INCR n");
-    call(&mut store, "HINCRBY h f 1");
-    let log: Vec<_> = store.take_frames().map(|frame| frame.bytes).collect();
-    let mut store = restart(&log, 2);
-    call(&mut store, "DEL n h");
+    let mut store = old_store("s");
+    say_all(&mut store, "INCR n; HINCRBY h f 1");
+    let mut store = restart("s", 2, &frames_of(&mut store));
+    say(&mut store, "DEL n h");
     assert_eq!(store.keys.remembered(), 0);
+}
+
+fn add_starts(store: &mut Store, until: usize) {
+    for number in store.starts()..until {
+        store.history.index_of(id("oslo", number as u64));
+    }
+}
+
+#[test]
+fn a_store_works_up_to_the_limit_and_warns_long_before() {
+    let mut paris = store("paris", 1);
+    add_starts(&mut paris, WARN_STARTS);
+    assert_eq!(paris.check_starts(), Ok(None));
+    add_starts(&mut paris, MAX_STARTS);
+    assert!(paris.check_starts().is_ok_and(|warning| warning.is_some()));
+    say(&mut paris, "SET k v");
+    let frames = frames_of(&mut paris);
+    let mut next = restored(&paris, "paris", 2);
+    assert_eq!(next.receive(&frames[0].bytes), Ok(Receipt::Known));
+    assert!(next.has(b"k") && next.check_starts().is_err());
 }
