@@ -20,7 +20,6 @@ pub fn execute(store: &mut Store, database: Database, call: &[&[u8]], out: &mut 
 }
 
 /// Executes a command that [`CommandSpec::find`] returned. A script runs to its end.
-
 pub fn run(
     store: &mut Store,
     database: Database,

@@ -65,7 +65,6 @@ mod blocking;
 mod causal;
 mod collections;
 mod command;
-
 mod database;
 mod digest;
 mod execute;

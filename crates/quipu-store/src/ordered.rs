@@ -1,7 +1,7 @@
 //! Sorting and collecting with little machine code.
 //!
-//! The standard sorts are compiled again for each element type and each comparison, at about 7 kB a snapshot. `collect` into a
-//! B-tree includes such a snapshot. The functions here share one, which shortens the build. They are for short slices and rare
+//! The standard sorts are compiled again for each element type and each comparison, at about 7 kB a copy. `collect` into a
+//! B-tree includes such a copy. The functions here share one, which shortens the build. They are for short slices and rare
 //! work: on long slices, the standard sorts are faster.
 
 use std::cmp::Ordering;

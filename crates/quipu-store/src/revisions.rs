@@ -115,14 +115,13 @@ fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{pass, store};
+    use crate::testing::{pass, store_at};
 
     const USER: &[u8] = b"\0user eve";
 
     fn range(name: &str, time: u64) -> Store {
-        let mut store = store(name, 1);
+        let mut store = store_at(name, 1, time);
         store.set_range();
-        store.set_time(time);
         store
     }
 
@@ -141,23 +140,23 @@ mod tests {
         for (earlier, later) in
             [(Some(&b"on"[..]), None), (None, Some(&b"on"[..])), (Some(b"on"), Some(b"off"))]
         {
-            let (mut one, mut other) = (range("ann", 1000), range("bob", 2000));
+            let [mut one, mut other] = [range("ann", 1000), range("bob", 2000)];
             set_shared(&mut one, USER, earlier);
             set_shared(&mut other, USER, later);
             merge(&mut [&mut one, &mut other]);
             let versions = [one.version(), other.version()];
             merge(&mut [&mut one, &mut other]);
             for (store, version) in [one, other].iter().zip(versions) {
-                assert_eq!(store.reserved_fields(USER).first().map(|(_, value)| &value[..]), later);
+                assert_eq!(store.reserved_field(USER).as_deref(), later);
                 assert_eq!((revisions(store).len(), store.version()), (1, version));
             }
         }
     }
 
     #[test]
-    fn a_deletion_survives_a_concurrent_snapshot_of_an_older_revision() {
-        let (mut at_ann, mut at_bob, mut other) =
-            (range("ann", 2000), range("bob", 3000), range("bob", 1000));
+    fn a_deletion_survives_a_concurrent_copy_of_an_older_revision() {
+        let [mut at_ann, mut at_bob, mut other] =
+            [range("ann", 2000), range("bob", 3000), range("bob", 1000)];
         set_shared(&mut other, USER, Some(b"on"));
         set_shared(&mut at_ann, USER, None);
         merge(&mut [&mut at_bob, &mut other]);

@@ -1,6 +1,6 @@
 //! The incarnations of sites, and the changes that each incarnation had seen.
 //!
-//! A **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
+//! An **incarnation** is one start of a site. Every start has a new id, so numbers of changes are never reused. Inside the store
 //! an incarnation is an index of 16 bits, which differs between sites. On the wire it is a [`ReplicaId`].
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ const RETURNS_WITHIN: u64 = 30 * 24 * 60 * 60 * 1000;
 const NUMBER_BITS: u32 = 48;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 
-/// The id of a change: its incarnation and its number there, in one argument.
+/// The id of a change: its incarnation and its number there, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Dot(NonZeroU64);
 
@@ -39,8 +39,8 @@ impl Dot {
     pub(crate) const PENDING: u64 = NUMBER_MASK;
 
     pub(crate) fn new(incarnation: Incarnation, number: u64) -> Self {
-        let arg = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
-        Self(NonZeroU64::new(arg).expect("changes are numbered from 1"))
+        let word = u64::from(incarnation) << NUMBER_BITS | (number & NUMBER_MASK);
+        Self(NonZeroU64::new(word).expect("changes are numbered from 1"))
     }
 
     pub(crate) const fn incarnation(self) -> Incarnation {
@@ -55,7 +55,6 @@ impl Dot {
         self.0.get().to_le_bytes()
     }
 
-    /// Returns the dot that [`Dot::to_bytes`] encoded.
     pub(crate) fn from_bytes(bytes: [u8; 8]) -> Self {
         Self(NonZeroU64::new(u64::from_le_bytes(bytes)).expect("the bytes are those of a dot"))
     }
@@ -75,8 +74,8 @@ impl Author<'_> {
     }
 
     /// Returns true if the author had seen all known changes.
-    pub(crate) fn has_seen_all(&self, incarnations: &History) -> bool {
-        (0..).zip(incarnations.all_known()).all(|(incarnation, known)| {
+    pub(crate) fn has_seen_all(&self, history: &History) -> bool {
+        (0..).zip(history.all_known()).all(|(incarnation, known)| {
             incarnation == self.dot.incarnation() || self.seen_of(incarnation) >= *known
         })
     }
@@ -133,14 +132,14 @@ impl Settled {
 }
 
 impl History {
-    /// Creates the incarnations of a store that writes as `me`, which gets index 0.
+    /// Creates the history of a store that writes as `me`, which gets index 0.
     pub(crate) fn new(me: ReplicaId) -> Self {
-        let mut incarnations = Self::default();
-        incarnations.index_of(me);
-        incarnations
+        let mut history = Self::default();
+        history.index_of(me);
+        history
     }
 
-    /// Restores the incarnations from a snapshot. Returns `None` if the snapshot is invalid.
+    /// Restores the history from a snapshot. Returns `None` if the snapshot is invalid.
     pub(crate) fn restored(mut snapshot: Self, times: Times) -> Option<Self> {
         snapshot.times = times;
         snapshot.index = ordered::collect(snapshot.ids.iter().copied().zip(0..));
@@ -182,8 +181,8 @@ impl History {
 
     /// Returns the index of an incarnation, and adds the incarnation if it is new.
     pub(crate) fn index_of(&mut self, id: ReplicaId) -> Incarnation {
-        if let Some(index) = self.index.get(&id) {
-            return *index;
+        if let Some(index) = self.find(id) {
+            return index;
         }
         let index =
             Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 incarnations");
@@ -244,9 +243,7 @@ impl History {
     fn note_seen(&mut self, by: Incarnation, incarnation: Incarnation, number: u64) {
         let row = &mut self.seen[usize::from(by)];
         let at = usize::from(incarnation);
-        if row.len() <= at {
-            row.resize(at + 1, 0);
-        }
+        row.resize(row.len().max(at + 1), 0);
         row[at] = row[at].max(number);
     }
 
@@ -300,7 +297,6 @@ impl History {
         newer.map(|(at, known)| (self.ids[at], *known)).collect()
     }
 
-    /// Returns true if a change is known.
     pub(crate) fn knows(&self, (id, number): (ReplicaId, u64)) -> bool {
         self.find(id).is_some_and(|incarnation| self.known(incarnation) >= number)
     }
@@ -325,19 +321,17 @@ impl History {
             return;
         }
         let clock = |by: Incarnation| self.clock(by);
-        let mut incarnations: BTreeMap<NodeName, Vec<Incarnation>> =
+        let mut sites: BTreeMap<NodeName, Vec<Incarnation>> =
             ordered::collect(others.iter().map(|name| (*name, Vec::new())));
         for (incarnation, id) in (0..).zip(&self.ids) {
-            if incarnations.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
-                incarnations.entry(id.node).or_default().push(incarnation);
+            if sites.contains_key(&id.node) || clock(incarnation) + RETURNS_WITHIN > now {
+                sites.entry(id.node).or_default().push(incarnation);
             }
         }
-        incarnations.remove(&self.id(me).node);
+        sites.remove(&self.id(me).node);
         let of_all = |of: &dyn Fn(Incarnation) -> u64| {
-            let sites = incarnations.values().map(|incarnations| {
-                incarnations.iter().map(|incarnation| of(*incarnation)).max().unwrap_or(0)
-            });
-            sites.min().unwrap_or(u64::MAX)
+            let latest = sites.values().map(|starts| starts.iter().copied().map(of).max().unwrap_or(0));
+            latest.min().unwrap_or(u64::MAX)
         };
         let time = of_all(&clock).min(now);
         let seen = |by: Incarnation, incarnation: Incarnation| {
@@ -348,7 +342,7 @@ impl History {
         };
         let row: Vec<u64> = (0..).zip(&self.ids).map(|(incarnation, _)| least(incarnation)).collect();
         let number = self.settled.number + u64::from(row != self.settled.row);
-        let is_alone = incarnations.is_empty();
+        let is_alone = sites.is_empty();
         self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
     }
 
@@ -376,8 +370,8 @@ impl History {
     /// Returns the latest known change of each incarnation, unless another incarnation had seen it in its latest frame.
     pub(crate) fn frontier(&self) -> VersionVector {
         let is_seen = |at: usize| {
-            let others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
-            others.into_iter().any(|(_, row)| row.get(at).is_some_and(|seen| *seen >= self.known[at]))
+            let mut others = self.seen.iter().enumerate().filter(|(by, _)| *by != at);
+            others.any(|(_, row)| row.get(at).is_some_and(|seen| *seen >= self.known[at]))
         };
         self.version_of(|at| !is_seen(at))
     }
@@ -393,7 +387,7 @@ impl History {
     }
 }
 
-/// The changes that one of the two stores knows, by the index of their incarnation in the merged store.
+/// The changes that one of two merged stores knows, by the index of their incarnation in the merged store.
 #[derive(Clone, Debug)]
 pub(crate) struct Known(Vec<u64>);
 
@@ -432,7 +426,8 @@ impl History {
             return None;
         }
         let names: Vec<Incarnation> = other.ids.iter().map(|id| self.index_of(*id)).collect();
-        let (ours, mut theirs) = (self.known.clone(), vec![0; self.ids.len()]);
+        let ours = self.known.clone();
+        let mut theirs = vec![0; self.ids.len()];
         for (there, here) in (0..).zip(&names) {
             let at = usize::from(*here);
             theirs[at] = other.known(there);

@@ -9,4 +9,4 @@ mod incarnations;
 mod times;
 
 pub(crate) use incarnations::{Author, Dot, History, Incarnation, Known, Settled, Sides};
-pub(crate) use times::{Times, interval};
+pub(crate) use times::interval;

@@ -32,9 +32,7 @@ impl Times {
     pub(crate) fn note(&mut self, incarnation: Incarnation, first: u64, time: u64) {
         let at = usize::from(incarnation);
         let time = interval(time);
-        if self.rows.len() <= at {
-            self.rows.resize(at + 1, Vec::new());
-        }
+        self.rows.resize(self.rows.len().max(at + 1), Vec::new());
         let row = &mut self.rows[at];
         while row.pop_if(|(number, _)| *number >= first).is_some() {}
         if row.last().is_none_or(|(_, last)| *last != time) {
@@ -116,10 +114,8 @@ mod tests {
             times.note(1, first, time);
         }
         let of = |times: &Times, number| times.of(Dot::new(1, number));
-        assert_eq!(
-            [4, 5, 8, 9, 15, 20, 99].map(|number| of(&times, number)),
-            [0, 400, 400, 800, 800, 1_000, 1_000]
-        );
+        let found = [4, 5, 8, 9, 15, 20, 99].map(|number| of(&times, number));
+        assert_eq!(found, [0, 400, 400, 800, 800, 1_000, 1_000]);
         assert_eq!(times.of(Dot::new(7, 1)), 0);
         times.forget(850);
         assert_eq!([4, 9, 20].map(|number| of(&times, number)), [800, 800, 1_000]);

@@ -19,7 +19,6 @@ const COMMON: usize = 64;
 /// Maximum number of increments in a [`Batch`].
 const BATCH: usize = 32;
 
-/// Encodes increments.
 #[derive(Default)]
 pub(crate) struct IncrementWriter {
     bytes: Vec<u8>,
@@ -56,7 +55,6 @@ impl IncrementWriter {
     }
 }
 
-/// Decodes increments.
 pub(crate) struct IncrementReader<'a> {
     rest: &'a [u8],
     key: Vec<u8>,
@@ -103,11 +101,8 @@ impl Batch {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Increment<'_>> + Clone {
         let begins = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
-        begins.zip(&self.increments).map(|(begin, (end, total, before))| Increment {
-            key: &self.keys[begin..*end],
-            total: *total,
-            before: *before,
-        })
+        let ranges = begins.zip(&self.increments);
+        ranges.map(|(begin, &(end, total, before))| Increment { key: &self.keys[begin..end], total, before })
     }
 }
 
@@ -118,31 +113,23 @@ impl<'a> IncrementReader<'a> {
 
     /// Decodes the next increment. Returns `None` after the last one, and for invalid bytes.
     pub(crate) fn next(&mut self) -> Option<Increment<'_>> {
-        let common = self.length()?;
+        let common = usize::try_from(read(&mut self.rest)?).ok()?;
         if common > self.key.len().min(COMMON) {
             return None;
         }
-        let length = self.length()?;
+        let length = usize::try_from(read(&mut self.rest)?).ok()?;
         let (rest, after) = self.rest.split_at_checked(length)?;
         self.rest = after;
         self.key.truncate(common);
         self.key.extend_from_slice(rest);
-        let total = unzigzag(self.number()?);
-        let by = unzigzag(self.number()?);
+        let total = unzigzag(read(&mut self.rest)?);
+        let by = unzigzag(read(&mut self.rest)?);
         Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
     }
 
     /// Returns true if the bytes are exactly this many increments.
     pub(crate) fn are_valid(mut self, count: u64) -> bool {
         (0..count).all(|_| self.next().is_some()) && self.rest.is_empty()
-    }
-
-    fn length(&mut self) -> Option<usize> {
-        usize::try_from(self.number()?).ok()
-    }
-
-    fn number(&mut self) -> Option<u64> {
-        read(&mut self.rest)
     }
 }
 
@@ -190,23 +177,18 @@ mod tests {
         for (key, total, before) in increments {
             run.push(key, total, before);
         }
-        let mut decoded = IncrementReader::new(run.bytes());
-        for (key, total, before) in increments {
-            let increment = decoded.next().unwrap();
-            assert_eq!((increment.key, increment.total, increment.before), (key, total, before));
+        let reader = || IncrementReader::new(run.bytes());
+        let mut decoded = reader();
+        for expected in increments {
+            assert_eq!(decoded.next().map(|one| (one.key, one.total, one.before)), Some(expected));
         }
         assert!(decoded.next().is_none());
-        let (mut all, mut batch) = (IncrementReader::new(run.bytes()), Batch::default());
+        let mut all = reader();
+        let mut batch = Batch::default();
         assert!(batch.fill(&mut all));
-        assert!(
-            batch.iter().map(|increment| (increment.key, increment.total, increment.before)).eq(increments)
-        );
+        assert!(batch.iter().map(|one| (one.key, one.total, one.before)).eq(increments));
         assert!(!batch.fill(&mut all));
-        assert!(IncrementReader::new(run.bytes()).are_valid(7));
-        assert!(
-            !IncrementReader::new(run.bytes()).are_valid(6)
-                && !IncrementReader::new(run.bytes()).are_valid(8)
-        );
+        assert_eq!([6, 7, 8].map(|count| reader().are_valid(count)), [false, true, false]);
         assert!(!IncrementReader::new(&run.bytes()[..run.bytes().len() - 1]).are_valid(7));
     }
 

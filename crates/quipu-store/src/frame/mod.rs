@@ -40,7 +40,7 @@ pub(crate) struct Header {
     pub(crate) incarnation: ReplicaId,
     pub(crate) first: u64,
     pub(crate) count: u64,
-    /// Number of changes at the end that are encoded as [`IncrementReader`].
+    /// Number of changes at the end that are increments, for an [`IncrementReader`].
     pub(crate) increments: u64,
     /// The author's clock in milliseconds since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
@@ -208,43 +208,31 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),
     };
-    changes.iter().any(affects)
-        || std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)))
-            .any(|is_in| is_in)
+    let mut named = std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)));
+    changes.iter().any(affects) || named.any(|is_named| is_named)
 }
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::NodeName;
-
     use super::*;
     use crate::Store;
+    use crate::testing::{say, store};
 
     #[test]
     fn other_versions_of_the_format_are_refused() {
-        let me = ReplicaId::new(NodeName::new("paris"), 1);
+        let mut paris = store("paris", 1);
+        say(&mut paris, "SET k v");
+        let frame = paris.take_frames().next().unwrap().bytes;
         for version in [OLDEST - 1, FORMAT + 1] {
-            let mut frame = postcard::to_allocvec(&Header {
-                version: FORMAT,
-                incarnation: me,
-                first: 1,
-                count: 1,
-                increments: 0,
-                time: 0,
-                seen: Vec::new(),
-            })
-            .unwrap();
-            let mut head = Store::new(me, 7).snapshot_head();
-            (frame[0], head[0]) = (version, version);
+            let [frame, head] =
+                [&frame, &paris.snapshot_head()].map(|bytes| [&[version], &bytes[1..]].concat());
             assert_eq!(Frame::from_bytes(frame), Err(FrameError::Version(version)));
-            assert_eq!(Store::restore(me, 7, &head).err(), Some(FrameError::Version(version)));
+            assert_eq!(Store::restore(paris.id(), 7, &head).err(), Some(FrameError::Version(version)));
         }
-        assert_eq!(
-            FrameError::Version(FORMAT + 1).to_string(),
-            format!(
-                "a newer Quipu uses format {}, and this one reads only formats {OLDEST} to {FORMAT}",
-                FORMAT + 1
-            )
+        let newer = FORMAT + 1;
+        let text = format!(
+            "a newer Quipu uses format {newer}, and this one reads only formats {OLDEST} to {FORMAT}"
         );
+        assert_eq!(FrameError::Version(newer).to_string(), text);
     }
 }

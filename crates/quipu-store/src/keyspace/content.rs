@@ -83,18 +83,14 @@ macro_rules! unboxed {
 
 unboxed!(Fields: Hash in hashes, Members: Set in sets, SortedSet: SortedSet in scores, List: List in lists);
 
-/// The content of a key, for readers.
+/// The content of a key, for readers. A hash, set, sorted set or list has a variant of its own if nothing else is under its key.
 #[derive(Clone, Copy)]
 pub(crate) enum Content<'a> {
     /// A counter: the sum of each writer.
     Counter(&'a [PackedSum]),
-    /// A hash, and nothing else.
     Hash(&'a Fields),
-    /// A set, and nothing else.
     Set(&'a Members),
-    /// A sorted set, and nothing else.
     SortedSet(&'a SortedSet),
-    /// A list, and nothing else.
     List(&'a List),
     Object(&'a Object),
 }
@@ -123,18 +119,16 @@ impl Contents {
     /// Returns the increments of a counter without an object.
     #[inline]
     pub(crate) fn partials_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [PackedSum]> {
-        match short {
-            Short::Here(partial) => Some(std::slice::from_mut(partial)),
-            Short::Elsewhere(storage, cell) => {
-                let cell = u32::from_le_bytes(*cell);
-                match storage {
-                    Storage::Two => self.two.get_mut(cell)?.as_mut().map(<[_; 2]>::as_mut_slice),
-                    Storage::Three => self.three.get_mut(cell)?.as_mut().map(<[_; 3]>::as_mut_slice),
-                    Storage::Four => self.four.get_mut(cell)?.as_mut().map(<[_; 4]>::as_mut_slice),
-                    Storage::Many => self.many.get_mut(cell)?.as_deref_mut(),
-                    _ => None,
-                }
-            }
+        let (storage, cell) = match short {
+            Short::Here(partial) => return Some(std::slice::from_mut(partial)),
+            Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
+        };
+        match storage {
+            Storage::Two => Some(self.two.get_mut(cell)?.as_mut()?),
+            Storage::Three => Some(self.three.get_mut(cell)?.as_mut()?),
+            Storage::Four => Some(self.four.get_mut(cell)?.as_mut()?),
+            Storage::Many => self.many.get_mut(cell)?.as_deref_mut(),
+            _ => None,
         }
     }
 
@@ -172,31 +166,30 @@ impl Contents {
             return self.insert_partials(&partials);
         }
         let is_alone = object.only_part().is_some();
-        match object.parts.iter_mut().next().filter(|_| is_alone) {
-            Some(AnyPart::Hash(part)) => return self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::Set(part)) => return self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::SortedSet(part)) => return self.insert_part(std::mem::take(&mut **part)),
-            Some(AnyPart::List(part)) => return self.insert_part(std::mem::take(&mut **part)),
-            _ => {}
+        let only = object.parts.iter_mut().next().filter(|_| is_alone);
+        match only {
+            Some(AnyPart::Hash(part)) => self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::Set(part)) => self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::SortedSet(part)) => self.insert_part(std::mem::take(&mut **part)),
+            Some(AnyPart::List(part)) => self.insert_part(std::mem::take(&mut **part)),
+            _ => Short::Elsewhere(Storage::Object, self.objects.insert(Some(object)).to_le_bytes()),
         }
-        Short::Elsewhere(Storage::Object, self.objects.insert(Some(object)).to_le_bytes())
     }
 
     /// Frees what an entry of the table refers to.
     pub(crate) fn free(&mut self, short: Short) {
-        if let Short::Elsewhere(storage, cell) = short {
-            let cell = u32::from_le_bytes(cell);
-            match storage {
-                Storage::Two => _ = self.two.take(cell),
-                Storage::Three => _ = self.three.take(cell),
-                Storage::Four => _ = self.four.take(cell),
-                Storage::Many => _ = self.many.take(cell),
-                Storage::Hash => _ = self.hashes.take(cell),
-                Storage::Set => _ = self.sets.take(cell),
-                Storage::SortedSet => _ = self.scores.take(cell),
-                Storage::List => _ = self.lists.take(cell),
-                Storage::Object => _ = self.objects.take(cell),
-            }
+        let Short::Elsewhere(storage, cell) = short else { return };
+        let cell = u32::from_le_bytes(cell);
+        match storage {
+            Storage::Two => _ = self.two.take(cell),
+            Storage::Three => _ = self.three.take(cell),
+            Storage::Four => _ = self.four.take(cell),
+            Storage::Many => _ = self.many.take(cell),
+            Storage::Hash => _ = self.hashes.take(cell),
+            Storage::Set => _ = self.sets.take(cell),
+            Storage::SortedSet => _ = self.scores.take(cell),
+            Storage::List => _ = self.lists.take(cell),
+            Storage::Object => _ = self.objects.take(cell),
         }
     }
 
@@ -228,21 +221,23 @@ impl Contents {
 }
 
 #[cfg(test)]
-impl Contents {
+impl super::Keyspace {
     /// Puts all small hashes, sets and sorted sets into tables.
-    pub(crate) fn expand(&mut self, seed: u64) {
-        self.hashes.iter_mut().for_each(|fields| fields.expand(seed));
-        self.sets.iter_mut().for_each(|members| members.expand(seed));
-        self.scores.iter_mut().for_each(|scores| scores.expand(seed));
-        let objects = self.objects.iter_mut().flatten();
-        objects.for_each(|object| object.change_all_parts(|part| part.expand(seed)));
+    pub(crate) fn expand(&mut self) {
+        let Self { contents, seed, .. } = self;
+        contents.hashes.iter_mut().for_each(|fields| fields.expand(*seed));
+        contents.sets.iter_mut().for_each(|members| members.expand(*seed));
+        contents.scores.iter_mut().for_each(|scores| scores.expand(*seed));
+        let objects = contents.objects.iter_mut().flatten();
+        objects.for_each(|object| object.change_all_parts(|part| part.expand(*seed)));
     }
 
     /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
     pub(crate) fn blocks(&self) -> [usize; 3] {
-        let hashes = self.hashes.iter().filter(|fields| fields.table().is_none() && !fields.is_empty());
-        let sets = self.sets.iter().filter(|set| set.table().is_none() && !set.is_empty());
-        let scores = self.scores.iter().filter(|scores| scores.table().is_none() && !scores.is_empty());
+        let Contents { hashes, sets, scores, .. } = &self.contents;
+        let hashes = hashes.iter().filter(|fields| fields.table().is_none() && !fields.is_empty());
+        let sets = sets.iter().filter(|set| set.table().is_none() && !set.is_empty());
+        let scores = scores.iter().filter(|scores| scores.table().is_none() && !scores.is_empty());
         [hashes.count(), sets.count(), scores.count()]
     }
 }
@@ -326,9 +321,7 @@ impl<'a> Content<'a> {
     /// Returns the string, as readers see it.
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self {
-            Self::Counter(partials) => {
-                Visible::Sum(Number::from(partials.iter().map(PackedSum::total).sum::<i64>()))
-            }
+            Self::Counter(sums) => Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>())),
             Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Visible::Nothing,
             Self::Object(object) => object.visible(history),
         }
@@ -340,12 +333,10 @@ impl<'a> Content<'a> {
         changed.or_else(|| self.visible(history).to_bytes().map(Text::Whole))
     }
 
-    /// Returns the object, if the content is one.
     pub(crate) const fn object(self) -> Option<&'a Object> {
         if let Self::Object(object) = self { Some(object) } else { None }
     }
 
-    /// Returns the content as an object.
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
         match self {
             Self::Counter(partials) => Cow::Owned(Object::of_partials(partials)),
@@ -370,9 +361,7 @@ impl<'a> Content<'a> {
         let rest = ObjectSnapshot::default();
         match self {
             Self::Object(object) => object.snapshot(cells),
-            Self::Counter(partials) => {
-                ObjectSnapshot { scalar: Cow::Owned(Scalar::of_partials(partials)), ..rest }
-            }
+            Self::Counter(sums) => ObjectSnapshot { scalar: Cow::Owned(Scalar::of_partials(sums)), ..rest },
             Self::Hash(fields) => ObjectSnapshot { fields: fields.snapshot(cells.clone()), ..rest },
             Self::Set(members) => ObjectSnapshot { members: members.snapshot(cells.clone()), ..rest },
             Self::SortedSet(_) | Self::List(_) => rest,
@@ -388,12 +377,6 @@ impl<'a> Content<'a> {
             Self::List(list) => AnySnapshot::List(list.snapshot(cells.clone())),
         };
         Some(PartsSnapshot { parts: vec![part], ..PartsSnapshot::default() })
-    }
-
-    /// The content without anything that depends on the site.
-    #[cfg(test)]
-    pub(crate) fn dump(self, history: &History) -> String {
-        self.to_object().dump(history)
     }
 
     /// Returns the representation that Redis would choose with its default settings.

@@ -67,10 +67,8 @@ impl Object {
                 // Pending increments get numbers after the known ones.
                 let before = history.known(dot.incarnation()).min(dot.number() - 1);
                 let mut bounds = bounds.borrow_mut();
-                bounds
-                    .entry(dot.incarnation())
-                    .and_modify(|bound| *bound = before.min(*bound))
-                    .or_insert(before);
+                let bound = bounds.entry(dot.incarnation()).or_insert(before);
+                *bound = before.min(*bound);
             }
             false
         });
@@ -111,9 +109,7 @@ impl Object {
         if until == self.hidden_until() && (until == 0 || self.has_value()) {
             return false;
         }
-        if let Some(expired) = self.expired.take() {
-            self.join(expired.content, env.seed);
-        }
+        self.join_expired(env.seed);
         while until > 0 {
             let written = self.expiries.written(env.history);
             let content = self.split_off(&|dot| written.at(dot) < until, env.seed);
@@ -227,21 +223,9 @@ impl Object {
         increments: &[FreedIncrements<'_>],
         env: Env<'_>,
     ) {
-        let expired = self.expired.take();
-        self.free_here(is_old, author, increments, env);
-        self.expired = expired.map(|mut expired| {
-            expired.content.free_here(is_old, author, increments, env);
-            expired
-        });
-    }
-
-    fn free_here(
-        &mut self,
-        is_old: &dyn Fn(Dot) -> bool,
-        author: &Author<'_>,
-        increments: &[FreedIncrements<'_>],
-        env: Env<'_>,
-    ) {
+        if let Some(expired) = &mut self.expired {
+            expired.content.free(is_old, author, increments, env);
+        }
         let mut old = self.split_off(is_old, env.seed);
         old.scalar.clear(author, &[]);
         old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
@@ -249,8 +233,8 @@ impl Object {
         self.join(old, env.seed);
         for (field, (incarnation, last), total) in increments {
             let at = Target { key: Bytes::new(&[]), field: *field };
-            if let Some(incarnation) =
-                env.history.find(*incarnation).filter(|_| self.counter_at(&at).is_some())
+            if let Some(incarnation) = env.history.find(*incarnation)
+                && self.counter_at(&at).is_some()
             {
                 self.with_scalar(&at, env.seed, |scalar| scalar.remove_increments(incarnation, *last, total));
             }
@@ -268,6 +252,11 @@ impl Object {
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let scalar = if self.scalar.has(is_old) { self.scalar.split_off(is_old) } else { Scalar::default() };
         Self { scalar, parts: self.parts.split_off(is_old, seed), ..Self::default() }
+    }
+
+    /// Brings back the values that are set aside. Returns false if there are none.
+    pub(super) fn join_expired(&mut self, seed: u64) -> bool {
+        self.expired.take().map(|expired| self.join(expired.content, seed)).is_some()
     }
 
     /// Adds values that were set aside. Some may be known already.

@@ -126,33 +126,34 @@ impl Expiries {
         kept
     }
 
+    fn marks(&self) -> impl Iterator<Item = &Expiry> {
+        self.0.iter().filter(|expiry| expiry.is_mark())
+    }
+
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
-        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
-        WriteTimes { marks: marks.map(|mark| (mark.dot, mark.since)).collect(), history }
+        WriteTimes { marks: self.marks().map(|mark| (mark.dot, mark.since)).collect(), history }
     }
 
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, history: &History) -> u64 {
-        let marks = self.0.iter().filter(|expiry| expiry.is_mark()).map(|mark| mark.since);
-        marks.max().unwrap_or(0).max(history.times.latest())
+        self.marks().map(|mark| mark.since).max().unwrap_or(0).max(history.times.latest())
     }
 
     /// Returns the number of the incarnation's latest mark, or 0. Its increments before this change belong to an earlier sum.
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
-        let marks = self.0.iter().filter(|mark| mark.is_mark() && mark.dot.incarnation() == incarnation);
+        let marks = self.marks().filter(|mark| mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
     }
 
     /// Returns the time of the first mark, or 0.
     pub(crate) fn first_mark(&self) -> u64 {
-        let marks = self.0.iter().filter(|expiry| expiry.is_mark());
-        marks.map(|mark| mark.since).min().unwrap_or(0)
+        self.marks().map(|mark| mark.since).min().unwrap_or(0)
     }
 
     /// Returns the marks that were set after `until`.
     pub(crate) fn marks_after(&self, until: u64) -> impl Iterator<Item = Dot> {
-        self.0.iter().filter(move |mark| mark.is_mark() && mark.since >= until).map(|mark| mark.dot)
+        self.marks().filter(move |mark| mark.since >= until).map(|mark| mark.dot)
     }
 
     /// Removes the expiries that the author had seen, except those at the times in `keeps`, and marks that were set after one
@@ -184,16 +185,12 @@ mod tests {
     use super::*;
 
     fn expiries(all: &[(u64, u64)]) -> Expiries {
-        let one = |(number, (since, until)): (u64, &(u64, u64))| Expiry {
-            dot: Dot::new(0, number),
-            since: *since,
-            until: *until,
-        };
+        let one = |(number, &(since, until))| Expiry { dot: Dot::new(0, number), since, until };
         Expiries((1..).zip(all).map(one).collect())
     }
 
     #[test]
-    fn a_expiry_counts_unless_another_one_had_prolonged_the_key_before() {
+    fn an_expiry_counts_unless_another_one_had_prolonged_the_key_before() {
         for (all, next, last) in [
             (&[][..], NEVER, 0),
             (&[(0, 100)], 100, 100),

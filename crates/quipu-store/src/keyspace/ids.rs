@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::Keyspace;
-use super::content::Content;
 use super::object::Object;
 use crate::causal::{Dot, History};
 use crate::types::string::Visible;
@@ -46,15 +45,12 @@ impl Keyspace {
             _ => 0,
         };
         for cell in cells {
-            let ids = |keys: &Self| {
-                let object = keys.at(cell).and_then(|(_, content)| Content::object(content));
-                object.and_then(Object::ids).map(|ids| ids.are_due(keys.now, time))
-            };
-            if ids(self) == Some(true) {
+            let are_due = |keys: &Self| Some(keys.at(cell)?.1.object()?.ids()?.are_due(keys.now, time));
+            if are_due(self) == Some(true) {
                 let now = self.now;
                 self.change(cell, |object| object.forget_ids(now, is_over));
             }
-            if ids(self).is_none() {
+            if are_due(self).is_none() {
                 self.with_ids.cells.remove(&cell);
             }
         }

@@ -197,11 +197,10 @@ impl Keyspace {
         let new = PackedSum::new(PartialSum { first: dot.number(), last: dot, total: increment.total })?;
         let Some(cell) = self.find(increment.key) else {
             // Otherwise the beginning of the sum was removed.
-            if increment.before == 0 {
+            return (increment.before == 0).then(|| {
                 self.insert(increment.key, Short::Here(new));
                 self.count_of(increment.key).alive += 1;
-            }
-            return (increment.before == 0).then_some(());
+            });
         };
         let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
         match partials.iter_mut().find(|partial| partial.incarnation() == dot.incarnation()) {

@@ -264,7 +264,6 @@ impl Keyspace {
         cell
     }
 
-    /// Applies a change.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
         let cell = self.find(change.key()).unwrap_or_else(|| {
             let new = match change.part() {
@@ -280,8 +279,7 @@ impl Keyspace {
             return;
         }
         let env = Env { history, seed: self.seed };
-        let now = self.now;
-        let me = self.me;
+        let Self { now, me, .. } = *self;
         let mut has_leftovers = false;
         let mut is_moved = false;
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
@@ -388,9 +386,7 @@ impl Keyspace {
             let count = &mut self.counts[place];
             count.alive = count.alive + usize::from(is_alive) - usize::from(was_alive);
             count.hidden = count.hidden + usize::from(is_hidden) - usize::from(was_hidden);
-            let before = expiry != NEVER;
-            let after = new_expiry != NEVER;
-            count.expiring = count.expiring + usize::from(after) - usize::from(before);
+            count.expiring = count.expiring + usize::from(new_expiry != NEVER) - usize::from(expiry != NEVER);
         }
         if expiry != new_expiry {
             self.expiries.remove(&(expiry, cell));
@@ -434,12 +430,6 @@ impl Keyspace {
         self.lazy_free = old.take_lazy_free();
         self.leftovers = std::mem::take(&mut old.leftovers);
         (old.table.len() > 1).then_some(old)
-    }
-
-    /// Returns the cell and the content of a key.
-    pub(crate) fn place(&self, key: &[u8]) -> Option<(u32, Content<'_>)> {
-        let cell = self.table.find(key)?;
-        Some((cell, self.at(cell)?.1))
     }
 
     /// Changes the content of a key while a snapshot is restored.
@@ -551,18 +541,5 @@ impl Keyspace {
             old.free_later(keys);
         }
         self.lazy_free = old.take_lazy_free();
-    }
-}
-
-#[cfg(test)]
-impl Keyspace {
-    /// Puts all small hashes, sets and sorted sets into tables.
-    pub(crate) fn expand(&mut self) {
-        self.contents.expand(self.seed);
-    }
-
-    /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
-    pub(crate) fn blocks(&self) -> [usize; 3] {
-        self.contents.blocks()
     }
 }

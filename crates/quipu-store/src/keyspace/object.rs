@@ -100,7 +100,6 @@ impl Object {
         self.scalar.is_alive().then_some(Kind::String).into_iter().chain(parts.map(AnyPart::kind))
     }
 
-    /// Returns the content of one type.
     #[inline]
     pub(crate) fn part<T: Typed>(&self) -> Option<&T> {
         self.parts.get()
@@ -171,7 +170,7 @@ impl Object {
 
 /// Changes.
 impl Object {
-    /// Applies a change.  Returns true if earlier entries may be in other cells now.
+    /// Applies a change. Returns true if earlier entries may be in other cells now.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) -> bool {
         if change.writes() {
             self.begin(author.dot, env);
@@ -203,12 +202,12 @@ impl Object {
     }
 
     fn apply_to_values(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
+        let mark = self.expiries.mark_of(author.dot.incarnation());
         match change {
             Change::Increment { at, .. }
             | Change::Fold { at, .. }
             | Change::Write { at, .. }
             | Change::Clear { at, .. } => {
-                let mark = self.expiries.mark_of(author.dot.incarnation());
                 self.change_scalar(at, env, |scalar| scalar.apply(change, author, env.history, mark));
                 if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
                     let sums = known_sums(seen, env.history);
@@ -222,25 +221,15 @@ impl Object {
             Change::Remove { members, .. } => self.remove_members(members, author),
             Change::Hll { registers, .. } => {
                 let registers = wire::decode(registers).unwrap_or_default();
-                let mark = self.expiries.mark_of(author.dot.incarnation());
                 self.change_parts(env, |parts| {
                     parts.get_mut::<HllShares>(env.seed).add(author.dot, &registers, mark);
                 });
             }
-            _ => self.apply_newer(change, author, env),
-        }
-    }
-
-    /// Applies a change of a kind that format 5 has added.
-    fn apply_newer(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
-        match change {
             Change::Part { change, .. } => {
-                let mark = self.expiries.mark_of(author.dot.incarnation());
                 if let AnyChange::Ids(IdChange { total, by, .. }) = change {
-                    let increment = |scalar: &mut Scalar| {
+                    self.change_scalar_dyn(&Target::key(&[]), env, &|scalar| {
                         scalar.increment(author.dot, total.clone(), &(*by).into(), mark);
-                    };
-                    self.change_scalar_dyn(&Target::key(&[]), env, &increment);
+                    });
                 }
 
                 let written = self.expiries.written(env.history);
@@ -343,12 +332,13 @@ impl Object {
     /// all there is.
     pub(crate) fn snapshot(&self, cells: &Range<u32>) -> ObjectSnapshot<'_> {
         let rest = (cells.start == 0).then_some(self);
+        let expiries = rest.into_iter().flat_map(|all| all.expiries.iter());
         ObjectSnapshot {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
             fields: self.part::<Fields>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
             members: self.part::<Members>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
             hlls: self.part::<HllShares>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
-            expiries: rest.into_iter().flat_map(|all| all.expiries.iter().map(untimed)).collect(),
+            expiries: expiries.map(|expiry| (expiry.dot, expiry.until)).collect(),
         }
     }
 
@@ -358,11 +348,8 @@ impl Object {
         let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
         let follows = |one: &Expiry| one.since == self.default_since(one.dot, history);
-        let sinces = if is_first && !self.expiries.iter().all(follows) {
-            self.expiries.iter().map(|one| one.since).collect()
-        } else {
-            Vec::new()
-        };
+        let has_sinces = is_first && !self.expiries.iter().all(follows);
+        let sinces: Vec<_> = self.expiries.iter().filter(|_| has_sinces).map(|one| one.since).collect();
         let expired = self.expired.as_ref().map(|expired| {
             let scalar = if is_first { Cow::Borrowed(&expired.content.scalar) } else { Cow::default() };
             let parts = expired.content.parts.iter().map(|part| part.snapshot(cells.clone()));
@@ -415,9 +402,8 @@ impl Object {
                 self.expired.get_or_insert_default();
             }
         }
-        if let Some(expired) = self.expired.take() {
+        if self.join_expired(env.seed) {
             // Chunks are made at different times, so all values are arranged anew.
-            self.join(expired.content, env.seed);
             self.arrange(env);
         }
         self.tidy();
@@ -425,11 +411,8 @@ impl Object {
 
     /// Adds the content that another store has under the same key.
     pub(crate) fn merge(&mut self, mut other: Self, sides: &Sides, env: Env<'_>) {
-        for object in [&mut *self, &mut other] {
-            if let Some(expired) = object.expired.take() {
-                object.join(expired.content, env.seed);
-            }
-        }
+        self.join_expired(env.seed);
+        other.join_expired(env.seed);
         self.scalar = self.scalar.merged(&other.scalar, sides);
         self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (env.history, env.seed));
         let ours = std::mem::take(&mut self.expiries);
@@ -446,8 +429,4 @@ impl Object {
         let rounded = history.time(dot);
         if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
     }
-}
-
-const fn untimed(expiry: &Expiry) -> (Dot, u64) {
-    (expiry.dot, expiry.until)
 }

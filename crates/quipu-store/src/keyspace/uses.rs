@@ -53,7 +53,6 @@ pub(crate) struct Uses {
 
 impl Uses {
     pub(super) fn new(seed: u64) -> Self {
-        let rng = fastrand::Rng::with_seed(seed);
         Self {
             measure: Measure::Nothing,
             factor: 10,
@@ -62,7 +61,7 @@ impl Uses {
             began: 0,
             blocks: Vec::new(),
             recently_read: Vec::new(),
-            rng,
+            rng: fastrand::Rng::with_seed(seed),
         }
     }
 
@@ -100,10 +99,15 @@ impl Uses {
         u32::try_from(now.saturating_sub(self.began) / unit).unwrap_or(u32::MAX)
     }
 
+    /// Returns the stamp of a time.
+    fn time_at(&self, now: u64) -> u32 {
+        self.age(now, UNIT).saturating_add(BEGIN)
+    }
+
     fn note(&mut self, cell: u32, now: u64) {
         let stamp = match self.measure {
             Measure::Nothing => return,
-            Measure::Time => self.age(now, UNIT).saturating_add(BEGIN),
+            Measure::Time => self.time_at(now),
             Measure::Count => {
                 let count = self.count(cell, now);
                 let slowness = u32::from(count.saturating_sub(NEW)) * self.factor + 1;
@@ -142,13 +146,11 @@ impl Uses {
 }
 
 impl Keyspace {
-    /// Returns true if uses are noted.
     #[inline]
     pub(crate) fn notes_uses(&self) -> bool {
         self.uses.measure != Measure::Nothing
     }
 
-    /// Returns true if uses are counted.
     pub(crate) fn counts_uses(&self) -> bool {
         self.uses.measure == Measure::Count
     }
@@ -160,7 +162,6 @@ impl Keyspace {
         }
     }
 
-    /// Notes that a key was used.
     pub(crate) fn note_use(&mut self, key: &[u8]) {
         if let Some(cell) = self.find(key) {
             self.uses.note(cell, self.now);
@@ -175,8 +176,7 @@ impl Keyspace {
             (false, Some(idle), _) => {
                 self.measure_uses(Measure::Time);
                 let idle = u32::try_from(idle.saturating_mul(1000 / UNIT)).unwrap_or(u32::MAX);
-                let now = self.uses.age(self.now, UNIT).saturating_add(BEGIN);
-                self.uses.set(cell, now.saturating_sub(idle).max(1));
+                self.uses.set(cell, self.uses.time_at(self.now).saturating_sub(idle).max(1));
             }
             _ => self.uses.note(cell, self.now),
         }
@@ -224,7 +224,7 @@ impl Keyspace {
     /// Returns the milliseconds since a key was last used, or since the time began to count.
     pub(crate) fn idle(&self, key: &[u8]) -> u64 {
         let stamp = self.find(key).map_or(BEGIN, |cell| self.uses.time(cell));
-        let now = self.uses.age(self.now, UNIT).saturating_add(BEGIN);
+        let now = self.uses.time_at(self.now);
         if self.uses.measure == Measure::Time { u64::from(now.saturating_sub(stamp)) * UNIT } else { 0 }
     }
 

@@ -41,8 +41,6 @@ const SKEW: u64 = 1000;
 const POSITIONAL: [&str; 9] =
     ["lmove", "lpop", "lset", "ltrim", "rpop", "rpoplpush", "zpopmax", "zpopmin", "zremrangebyrank"];
 
-type ReplayedArgs<'a> = Vec<Cow<'a, [u8]>>;
-
 /// The arguments around a [list](listed).
 type OtherArgs<'a> = Vec<&'a [u8]>;
 
@@ -58,7 +56,7 @@ pub struct Translation<'a> {
 /// A command for [`Call::run`].
 #[derive(Debug)]
 pub struct Call<'a> {
-    args: ReplayedArgs<'a>,
+    args: Vec<Cow<'a, [u8]>>,
     /// True if it repeats the increments of Quipu's clients.
     is_clients: bool,
     /// The ID that a new stream entry has at the source.
@@ -83,13 +81,10 @@ impl Call<'_> {
         store.replay.set_running(!self.is_clients);
         run(store, database, command, args, &mut replies);
         store.replay.set_running(false);
+        let is_renumbered = |given: &[u8]| self.entry_id.is_some_and(|id| given != id.to_string().as_bytes());
         match replies.take().pop() {
             Some(Reply::Error(error)) => Err(error),
-            Some(Reply::Bulk(given))
-                if self.entry_id.is_some_and(|id| given != id.to_string().as_bytes()) =>
-            {
-                Err(RENUMBERED.to_owned())
-            }
+            Some(Reply::Bulk(given)) if is_renumbered(&given) => Err(RENUMBERED.to_owned()),
             _ => Ok(()),
         }
     }
@@ -163,8 +158,7 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     let [name, key, ..] = args else { return Translation::of(args) };
     let name = String::from_utf8_lossy(name).to_ascii_lowercase();
     let stored = database.name_of(key);
-    let translation = rewrite(store, &name, &stored, args);
-    let mut translation = translation.unwrap_or_else(|| Translation::of(args));
+    let mut translation = rewrite(store, &name, &stored, args).unwrap_or_else(|| Translation::of(args));
     if POSITIONAL.contains(&&*name) && store.replay.note_on(&stored).is_some_and(|note| note.is_reordered) {
         translation.lacks = Some(REORDERED);
     }
@@ -212,10 +206,8 @@ fn rewrite<'a>(store: &Store, name: &str, stored: &[u8], args: &[&'a [u8]]) -> O
             let (pairs, options) = listed(rest, "fields", 2)?;
             let has_ttl =
                 options.iter().any(|arg| ["ex", "px", "exat", "pxat"].iter().any(|unit| is(arg, unit)));
-            Translation {
-                lacks: has_ttl.then_some(FIELD_TTLS),
-                ..translate_fields(store, stored, key, pairs)
-            }
+            let lacks = has_ttl.then_some(FIELD_TTLS);
+            Translation { lacks, ..translate_fields(store, stored, key, pairs) }
         }
         ("hgetdel", _) => renamed("HDEL", listed(rest, "fields", 1)?.0),
         ("hexpire" | "hexpireat" | "hpexpire" | "hpexpireat", _) => Translation::lacking(FIELD_TTLS),

@@ -1,7 +1,7 @@
 //! The source's commands for streams. Since Redis 8.2, a removal says what happens to the references of consumer groups.
 
 use super::{PRODUCER_IDS, Translation, listed, number};
-use crate::protocol::is;
+use crate::protocol::{choice, is};
 use crate::store::Store;
 use crate::types::Stream;
 use crate::types::stream::commands::id;
@@ -21,8 +21,7 @@ enum References {
 
 impl References {
     fn parse(arg: &[u8]) -> Option<Self> {
-        let all = [("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)];
-        all.into_iter().find(|(name, _)| is(arg, name)).map(|(_, references)| references)
+        choice(arg, &[("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)])
     }
 }
 
@@ -179,7 +178,8 @@ fn give_back<'a>(
     mode: &[u8],
     args: &[&'a [u8]],
 ) -> Option<Translation<'a>> {
-    let ((ids, options), group) = (listed(args, "ids", 1)?, stream.group(name)?);
+    let (ids, options) = listed(args, "ids", 1)?;
+    let group = stream.group(name)?;
     let forces = options.iter().any(|arg| is(arg, "force"));
     let given =
         options.iter().skip_while(|arg| !is(arg, "retrycount")).nth(1).and_then(|count| number(count));

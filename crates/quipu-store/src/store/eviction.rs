@@ -13,6 +13,7 @@ use std::str::FromStr;
 
 use crate::database::RESERVED;
 use crate::keyspace::{Keyspace, Measure, NEVER};
+use EvictionOrder::{Expiry, Idle, Random, Rare};
 
 /// Number of candidates that are remembered.
 const POOL: usize = 16;
@@ -47,13 +48,13 @@ pub enum EvictionOrder {
 
 const NAMES: [(&str, Policy); 8] = [
     ("noeviction", Policy::None),
-    ("allkeys-lru", Policy::All(EvictionOrder::Idle)),
-    ("allkeys-lfu", Policy::All(EvictionOrder::Rare)),
-    ("allkeys-random", Policy::All(EvictionOrder::Random)),
-    ("volatile-lru", Policy::Expiring(EvictionOrder::Idle)),
-    ("volatile-lfu", Policy::Expiring(EvictionOrder::Rare)),
-    ("volatile-random", Policy::Expiring(EvictionOrder::Random)),
-    ("volatile-ttl", Policy::Expiring(EvictionOrder::Expiry)),
+    ("allkeys-lru", Policy::All(Idle)),
+    ("allkeys-lfu", Policy::All(Rare)),
+    ("allkeys-random", Policy::All(Random)),
+    ("volatile-lru", Policy::Expiring(Idle)),
+    ("volatile-lfu", Policy::Expiring(Rare)),
+    ("volatile-random", Policy::Expiring(Random)),
+    ("volatile-ttl", Policy::Expiring(Expiry)),
 ];
 
 impl FromStr for Policy {
@@ -103,7 +104,7 @@ impl Eviction {
     pub(super) const fn measure(&self) -> Measure {
         match self.policy {
             Policy::None => Measure::Nothing,
-            Policy::All(EvictionOrder::Rare) | Policy::Expiring(EvictionOrder::Rare) => Measure::Count,
+            Policy::All(Rare) | Policy::Expiring(Rare) => Measure::Count,
             // `OBJECT IDLETIME` shows the times with all other policies.
             _ => Measure::Time,
         }
@@ -114,12 +115,8 @@ impl Eviction {
         match self.policy {
             Policy::None => None,
             Policy::Expiring(_) if keys.expiring() == 0 => None,
-            Policy::All(EvictionOrder::Random) | Policy::Expiring(EvictionOrder::Random) => {
-                self.sample(keys, rng)
-            }
-            Policy::Expiring(EvictionOrder::Expiry) => {
-                keys.next_to_expire(0).find(|cell| self.may_evict(keys, *cell))
-            }
+            Policy::All(Random) | Policy::Expiring(Random) => self.sample(keys, rng),
+            Policy::Expiring(Expiry) => keys.next_to_expire(0).find(|cell| self.may_evict(keys, *cell)),
             Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
         }
     }
@@ -136,11 +133,9 @@ impl Eviction {
                 continue;
             }
             let at = pool.partition_point(|(other, _)| *other > rank);
-            if pool.len() == POOL && at > 0 {
+            pool.insert(at, (rank, cell));
+            if pool.len() > POOL {
                 pool.remove(0);
-                pool.insert(at - 1, (rank, cell));
-            } else if pool.len() < POOL {
-                pool.insert(at, (rank, cell));
             }
         }
         while let Some((rank, cell)) = self.pool.pop() {
@@ -218,13 +213,8 @@ mod tests {
                 assert!(evicted.iter().all(|key| key % 2 == 0), "{name}");
             }
             let used = evicted[..evicted.len() * 3 / 5].iter().filter(|key| **key % 10 == 0).count();
-            match name {
-                "allkeys-lru" | "allkeys-lfu" | "volatile-lru" | "volatile-lfu" => {
-                    assert!(used <= 3, "{name}: {used}");
-                }
-                "volatile-ttl" => assert!(evicted.is_sorted()),
-                _ => {}
-            }
+            assert!(used <= 3 || !(name.ends_with("lru") || name.ends_with("lfu")), "{name}: {used}");
+            assert!(name != "volatile-ttl" || evicted.is_sorted());
             if name == "allkeys-lru" {
                 let old = evicted[..300].iter().filter(|key| **key < 600).count();
                 assert!(old > 270, "{old}");

@@ -31,14 +31,7 @@ pub struct Recent {
 
 impl Default for Recent {
     fn default() -> Self {
-        Self {
-            frames: VecDeque::new(),
-            size: 0,
-            max: MAX_KEPT,
-            removed: Vec::new(),
-            is_unused: false,
-            may_flush: true,
-        }
+        Self::restored(Vec::new(), Vec::new())
     }
 }
 
@@ -46,7 +39,7 @@ impl Recent {
     /// Restores what a snapshot contains.
     pub(super) fn restored(removed: Vec<u64>, frames: Vec<Frame>) -> Self {
         let size = frames.iter().map(|frame| frame.bytes.len()).sum();
-        Self { frames: frames.into(), size, removed, ..Self::default() }
+        Self { frames: frames.into(), size, max: MAX_KEPT, removed, is_unused: false, may_flush: true }
     }
 
     /// Returns a copy with other frames, and without a limit for their size.

@@ -57,42 +57,34 @@ fn first_missing(keys: &Keyspace, key: &[u8]) -> Option<Dot> {
 #[cfg(test)]
 mod tests {
     use crate::store::outbox::BUFFER;
-    use crate::testing::{call, id, old_store, restored};
-    use crate::{Cursor, FORMAT, OLDEST, Receipt, Store};
+    use crate::testing::{apply, call, frames_of, id, old_store, restored, say};
+    use crate::{Cursor, FORMAT, OLDEST, Store};
 
     #[test]
     fn a_frame_is_as_long_as_the_change_and_a_snapshot_knows_what_its_frames_repeat() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        let long = vec![b'x'; 1 << 20];
-        let (mut head, mut frames) = (Vec::new(), Vec::new());
+        let mut head = Vec::new();
+        let mut frames = Vec::new();
         for (format, max) in [(OLDEST, 3 << 20), (FORMAT, 200)] {
             paris.write_format(format);
-            let commands: [&[&[u8]]; 4] = [
-                &[b"SET", b"k", &long],
-                &[b"APPEND", b"k", b"abc"],
-                &[b"SETRANGE", b"k", b"5", b"def"],
-                &[b"SETRANGE", b"new", b"1000000", b"z"],
-            ];
-            for (index, args) in commands.into_iter().enumerate() {
-                call(&mut paris, args);
-                let frame = paris.take_frames().next().unwrap().bytes;
-                assert!(index == 0 || frame.len() < max, "{} bytes for {index}", frame.len());
-                assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
-                if index == 0 {
-                    (head, frames) = (paris.snapshot_head(), Vec::new());
-                } else {
-                    frames.push(frame);
-                }
+            call(&mut paris, &[b"SET", b"k", &vec![b'x'; 1 << 20]]);
+            apply(&mut tokyo, &frames_of(&mut paris));
+            head = paris.snapshot_head();
+            frames.clear();
+            for line in ["APPEND k abc", "SETRANGE k 5 def", "SETRANGE new 1000000 z"] {
+                say(&mut paris, line);
+                let frame = paris.take_frames().next().unwrap();
+                assert!(frame.bytes.len() < max, "{} bytes for {line}", frame.bytes.len());
+                frames.push(frame);
             }
+            apply(&mut tokyo, &frames);
         }
         assert_eq!(paris.dump(), tokyo.dump());
         assert!(paris.outbox.unsent_memory() <= BUFFER, "the memory of the longest change is not kept");
         // The frames after the head repeat changes that the chunk already has. What the first patch refers to is gone.
         let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
         oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
-        for frame in frames {
-            assert_eq!(oslo.receive(&frame), Ok(Receipt::Applied));
-        }
+        apply(&mut oslo, &frames);
         assert_eq!((paris.dump(), Vec::new()), (oslo.dump(), oslo.missing()));
     }
 
@@ -101,21 +93,19 @@ mod tests {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(FORMAT);
         call(&mut paris, &[b"SET", b"k", &[b'x'; 2000]]);
-        let first = paris.take_frames().next().unwrap().bytes;
-        assert_eq!(tokyo.receive(&first), Ok(Receipt::Applied));
+        apply(&mut tokyo, &frames_of(&mut paris));
         paris.set_time(1);
         call(&mut paris, &[b"APPEND", b"k", b"paris"]);
         call(&mut tokyo, &[b"SET", b"k", b"tokyo"]);
-        let patch = paris.take_frames().next().unwrap().bytes;
         tokyo.take_frames().for_each(drop);
-        let mut snapshot = restored(&tokyo, "paris", 2);
-        assert_eq!(snapshot.receive(&patch), Ok(Receipt::Applied));
-        assert_eq!(snapshot.missing(), [(b"k".to_vec(), "paris".into())]);
-        snapshot.take_place_of(&mut paris);
-        assert_eq!((snapshot.missing(), snapshot.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
+        let mut filled = restored(&tokyo, "paris", 2);
+        apply(&mut filled, &frames_of(&mut paris));
+        assert_eq!(filled.missing(), [(b"k".to_vec(), "paris".into())]);
+        filled.take_place_of(&mut paris);
+        assert_eq!((filled.missing(), filled.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
         // Others still lack it.
-        snapshot.write_out(b"k");
-        assert_eq!(snapshot.take_frames().count(), 1);
+        filled.write_out(b"k");
+        assert_eq!(filled.take_frames().count(), 1);
     }
 
     #[test]
@@ -124,8 +114,7 @@ mod tests {
         paris.write_format(FORMAT);
         for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
             call(&mut paris, &args);
-            let frame = paris.take_frames().next().unwrap().bytes;
-            assert_eq!(tokyo.receive(&frame), Ok(Receipt::Applied));
+            apply(&mut tokyo, &frames_of(&mut paris));
             call(&mut tokyo, &[b"FLUSHALL"]);
             tokyo.take_frames().for_each(drop);
         }

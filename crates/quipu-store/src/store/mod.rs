@@ -189,7 +189,6 @@ impl Store {
             lag: 0,
             format: OLDEST,
             flushes: 0,
-
             known_by_all: Vec::new(),
             is_range: false,
             stream_node: STREAM_NODE,
@@ -240,12 +239,8 @@ impl Store {
 
     /// Fails unless all sites can read a format. `feature` is what that format has added.
     pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
-        if self.format < format {
-            return Err(
-                format!("ERR some sites of the cluster run an older Quipu, which has no {feature}").into()
-            );
-        }
-        Ok(())
+        let refusal = || format!("ERR some sites of the cluster run an older Quipu, which has no {feature}");
+        if self.format < format { Err(refusal().into()) } else { Ok(()) }
     }
 
     /// Lets the store write a format that every site can read. It never writes an older one afterwards, because its content
@@ -386,9 +381,7 @@ impl Store {
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
         let others_may_return = history.others_may_return(self.me, others, self.now);
-        let known: Vec<u64> = history.ids().iter().map(|id| known_by_all.of(*id)).collect();
-        let is_known =
-            |dot: Dot| known.get(usize::from(dot.incarnation())).is_some_and(|known| dot.number() <= *known);
+        let is_known = |dot: Dot| dot.number() <= known_by_all.of(history.id(dot.incarnation()));
         let is_over = |dot: Dot| {
             history.time(dot).saturating_add(self.id_time) <= self.now
                 && (!others_may_return && is_known(dot) || history.settled().has(dot))
@@ -491,17 +484,15 @@ impl Store {
     /// Returns the content of a key that readers see as type `T`. Fails if they see another type.
     #[inline]
     pub(crate) fn part<T: Typed>(&self, key: &[u8]) -> Result<Option<&T>> {
-        let content = self.of_kind(key, T::KIND)?;
-        Ok(content.and_then(Content::part))
+        Ok(self.of_kind(key, T::KIND)?.and_then(Content::part))
     }
 
     /// Returns the string under a key. Fails if readers see another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
         let content = self.of_kind(key, Kind::String)?;
         Ok(content.and_then(|content| match content.visible(&self.history) {
-            Visible::Bytes(bytes) => Some(Cow::Borrowed(bytes)),
             Visible::Text(bytes) => Some(Cow::Owned(bytes)),
-            other => other.to_bytes().map(|bytes| Cow::Owned(bytes.into_owned())),
+            other => other.to_bytes(),
         }))
     }
 
@@ -548,11 +539,8 @@ impl Store {
     pub fn additions(&self, key: &[u8], member: &[u8]) -> Vec<quipu_crdt::Dot> {
         let members = self.get(key).and_then(Content::part::<Members>);
         let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
-        let name = |dot: Dot| {
-            let number = std::num::NonZeroU64::new(dot.number())?;
-            Some(quipu_crdt::Dot::new(self.history.id(dot.incarnation()), number))
-        };
-        dots.into_iter().filter_map(name).collect()
+        let ids = dots.into_iter().map(|dot| self.history.wire_id(dot));
+        ids.filter_map(|(id, number)| Some(quipu_crdt::Dot::new(id, number.try_into().ok()?))).collect()
     }
 
     /// Returns a field of the [reserved](RESERVED) key.
@@ -605,8 +593,8 @@ impl Store {
     /// Returns the whole content without anything that depends on the site.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
-        let keys = self.keys.iter();
-        keys.map(|(name, content)| (name.to_vec(), content.dump(&self.history))).collect()
+        let objects = self.keys.iter().map(|(name, content)| (name.to_vec(), content.to_object()));
+        objects.map(|(name, object)| (name, object.dump(&self.history))).collect()
     }
 }
 

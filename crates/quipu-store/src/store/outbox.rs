@@ -44,7 +44,6 @@ impl Outbox {
         self.changes.capacity() + self.sealed_bytes()
     }
 
-    /// Adds a change to the open frame.
     pub(super) fn append(&mut self, change: &Change<'_>) {
         let changes = std::mem::take(&mut self.changes);
         self.changes =

@@ -34,7 +34,6 @@ impl Peers {
         self.linked = std::mem::take(&mut old.linked);
     }
 
-    /// Returns the names of the linked sites.
     pub(crate) const fn linked(&self) -> &BTreeSet<String> {
         &self.linked
     }

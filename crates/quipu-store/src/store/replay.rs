@@ -111,7 +111,6 @@ impl Replay {
         std::mem::replace(&mut self.has_overflowed, false)
     }
 
-    /// Removes all notes.
     pub(super) fn forget_all(&mut self) {
         self.notes.clear();
         self.size = 0;
@@ -150,9 +149,7 @@ impl Replay {
         let is_noted = self.notes.contains_key(key);
         match (change, change.field()) {
             (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
-            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
-                self.forget_increment(key, field);
-            }
+            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => self.forget_increment(key, field),
             _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
                 self.edit(key, None, |note| {
                     note.increments.clear();
@@ -181,7 +178,6 @@ impl Replay {
         if self.is_running {
             return;
         }
-
         let field = field.map(<[u8]>::to_vec);
         let is_new = self.note_on(key).is_none_or(|note| !note.increments.contains_key(&field));
         self.edit(key, field.as_ref().map(Vec::len).filter(|_| is_new), |note| {
@@ -207,7 +203,6 @@ impl Replay {
         }
     }
 
-    /// Removes the note on a key.
     pub(crate) fn forget(&mut self, key: &[u8]) {
         self.size -= self.notes.remove(key).map_or(0, |note| note.size);
     }

@@ -97,25 +97,18 @@ impl Store {
         for (cell, before) in self.keys.take_fractions() {
             self.number_increments(cell, &before);
         }
-        let me = self.me;
         let known = self.last_number();
         let (count, increments) = self.outbox.finish(|writer| self.keys.number_all_increments(known, writer));
         if count == 0 {
             return;
         }
-        self.history.set_known(me, known + increments);
+        self.history.set_known(self.me, known + increments);
         let first = known + increments + 1 - count;
-        let seen = self.history.newer_than_seen_by(me);
-        self.history.note_frame(me, first, &seen);
-        let header = Header {
-            version: self.format,
-            incarnation: self.id(),
-            first,
-            count,
-            increments,
-            time: self.now,
-            seen,
-        };
+        let seen = self.history.newer_than_seen_by(self.me);
+        self.history.note_frame(self.me, first, &seen);
+        let incarnation = self.id();
+        let header =
+            Header { version: self.format, incarnation, first, count, increments, time: self.now, seen };
         self.recent.add_own(self.outbox.seal(&header));
     }
 
@@ -142,10 +135,8 @@ impl Store {
     /// Reads the libraries and the places of the databases again, after the reserved key has changed.
     pub(super) fn read_reserved(&mut self) {
         self.scripts.forget_libraries();
-        let new = self
-            .reserved_field(Databases::FIELD)
-            .and_then(|value| Databases::parse(&value))
-            .unwrap_or_default();
+        let places = self.reserved_field(Databases::FIELD);
+        let new = places.and_then(|value| Databases::parse(&value)).unwrap_or_default();
         let old = std::mem::replace(&mut self.databases, new);
         if old == new {
             return;
@@ -279,18 +270,18 @@ impl Store {
 impl Store {
     /// Removes everything with one change. Returns false if this is not possible.
     pub(crate) fn flush(&mut self) -> bool {
-        let is_possible = self.recent.may_flush() && self.format >= Change::Flush.format();
-        if is_possible {
-            let passed = self.passed_expiries();
-            // Pending increments disappear with their counters, and need no number.
-            self.append(&Change::Flush);
-            self.remove_all();
-            self.recent.remove(self.history.all_known(), &self.history);
-            for (key, since, until) in passed {
-                self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
-            }
+        if !self.recent.may_flush() || self.format < Change::Flush.format() {
+            return false;
         }
-        is_possible
+        let passed = self.passed_expiries();
+        // Pending increments disappear with their counters, and need no number.
+        self.append(&Change::Flush);
+        self.remove_all();
+        self.recent.remove(self.history.all_known(), &self.history);
+        for (key, since, until) in passed {
+            self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
+        }
+        true
     }
 
     /// Returns the expiries that have passed, with the times since which they hold. They go on hiding older values, which can

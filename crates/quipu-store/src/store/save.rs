@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use quipu_rdb::{put_database, put_expiry, put_library};
 
 use super::replay::real_expiry;
+use super::scripts::Libraries;
 use crate::causal::History;
 use crate::database::{Databases, RESERVED, key_at};
 use crate::keyspace::{Content, Keyspace, NEVER, put_content};
@@ -17,6 +18,7 @@ use crate::keyspace::{Content, Keyspace, NEVER, put_content};
 const SKIPPED: usize = 64;
 
 /// A save that has begun.
+#[derive(Default)]
 pub(super) struct Save {
     /// The cells before this one are written.
     cell: u32,
@@ -34,22 +36,10 @@ pub(super) struct Save {
 
 impl Save {
     /// Begins a file with the codes of the libraries.
-    pub(super) fn new<'a>(
-        keys: &Keyspace,
-        databases: Databases,
-        libraries: impl Iterator<Item = &'a [u8]>,
-    ) -> Self {
+    pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
         let mut bytes = Vec::new();
-        libraries.for_each(|code| put_library(&mut bytes, code));
-        Self {
-            cell: 0,
-            end: keys.end(),
-            done: BTreeSet::new(),
-            bytes,
-            databases,
-            database: None,
-            removed: None,
-        }
+        libraries.codes().for_each(|code| put_library(&mut bytes, code));
+        Self { end: keys.end(), bytes, databases, ..Self::default() }
     }
 
     /// Returns the next chunk of about `limit` bytes, and true if it is the last one.
@@ -74,11 +64,14 @@ impl Save {
         if self.removed.is_some() || self.done.contains(key) {
             return;
         }
-        match keys.place(key) {
-            Some((cell, _)) if cell < self.cell => return,
-            Some((_, content)) => self.put_key(key, content, history, keys.now()),
-            // The new key can get any cell.
-            None => {}
+        // A new key can get any cell.
+        if let Some(cell) = keys.table().find(key)
+            && let Some((_, content)) = keys.at(cell)
+        {
+            if cell < self.cell {
+                return;
+            }
+            self.put_key(key, content, history, keys.now());
         }
         self.done.insert(key.to_vec());
     }
@@ -115,7 +108,7 @@ mod tests {
 
     use quipu_rdb::{Input, Item, Reader, Writer, seal_dump};
 
-    use crate::testing::{call, call_in, say, store};
+    use crate::testing::{call, call_in, ok, say, store, store_at};
     use crate::{Reply, Store};
 
     /// Returns a digest of each key, and its expiry.
@@ -130,15 +123,15 @@ mod tests {
     }
 
     fn restored(file: &[u8]) -> Store {
-        let (mut reader, mut store) = (Reader::new(Input::new(file)).unwrap(), store("tokyo", 1));
-        store.set_time(1_000_000);
+        let mut reader = Reader::new(Input::new(file)).unwrap();
+        let mut store = store_at("tokyo", 1, 1_000_000);
         while let Some(item) = reader.next_item().unwrap() {
             let Item::Value(chunk) = item else { continue };
-            let (dump, expiry) = (seal_dump(chunk.content, 10), chunk.expiry.unwrap_or(0).to_string());
+            let dump = seal_dump(chunk.content, 10);
+            let expiry = chunk.expiry.unwrap_or(0).to_string();
             let database = store.database(usize::try_from(chunk.database).unwrap()).unwrap();
-            let reply =
-                call_in(&mut store, database, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
-            assert_eq!(reply, Reply::Status("OK".into()));
+            let args: [&[u8]; 5] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"];
+            assert_eq!(call_in(&mut store, database, &args), ok());
         }
         store
     }
@@ -150,16 +143,13 @@ mod tests {
         let forms: Vec<&str> = forms.split('|').collect();
         let mut rng = fastrand::Rng::with_seed(3);
         for round in 0..40 {
-            let mut paris = store("paris", 1);
-            paris.set_time(1_000_000);
+            let mut paris = store_at("paris", 1, 1_000_000);
             let change = |store: &mut Store, rng: &mut fastrand::Rng| {
                 // A flush is rare.
                 let form = forms[..forms.len() - usize::from(rng.u8(..) > 1)][rng.usize(..forms.len() - 1)];
                 let args = form.split(' ').map(|arg| match arg {
                     "M" | "V" => rng.u8(..9).to_string(),
-                    kind if kind.len() == 1 && kind != "*" && kind != "1" && kind != "2" && kind != "5" => {
-                        format!("{kind}{}", rng.u8(..40))
-                    }
+                    "K" | "N" | "H" | "S" | "L" | "Z" | "P" | "X" => format!("{arg}{}", rng.u8(..40)),
                     other => other.to_owned(),
                 });
                 let args: Vec<String> = args.collect();
@@ -180,8 +170,7 @@ mod tests {
                     say(&mut paris, "FLUSHALL");
                 }
             }
-            let mut saved = restored(&writer.finish().unwrap());
-            assert_eq!(visible(&mut saved), before, "round {round}");
+            assert_eq!(visible(&mut restored(&writer.finish().unwrap())), before, "round {round}");
         }
     }
 
@@ -194,7 +183,7 @@ mod tests {
         paris.begin_save();
         write(&mut paris, 5000);
         let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
-        assert!((10..=13).contains(&chunks), "{chunks} pieces");
+        assert!((10..=13).contains(&chunks), "{chunks} chunks");
         assert!(!paris.keys.take_lazy_free().is_empty(), "the names of these keys are freed later");
     }
 }

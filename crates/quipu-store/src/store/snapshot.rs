@@ -18,11 +18,10 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use super::Store;
-use super::answers::Answers;
 use super::flush::Recent;
-use super::homes::{ByPrefix, Homes};
+use super::homes::Homes;
 use super::save::Save;
-use crate::causal::{Dot, History, Times};
+use crate::causal::{Dot, History};
 use crate::database::RESERVED;
 use crate::format::{SERIES, TIMED};
 use crate::frame::{Frame, FrameError, check_format};
@@ -140,12 +139,12 @@ impl Store {
         let format = check_format(head)?;
         let damaged = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| damaged)?;
-        let ((times, HeadExtension { removed, recent }, homes, answers), rest) = if format < TIMED {
+        let (more, rest) = if format < TIMED {
             Default::default()
         } else {
-            postcard::take_from_bytes::<(Times, HeadExtension<'_>, ByPrefix, Answers)>(rest)
-                .map_err(|_| damaged)?
+            postcard::take_from_bytes(rest).map_err(|_| damaged)?
         };
+        let (times, HeadExtension { removed, recent }, homes, answers) = more;
 
         let mut store = Self::new(me, seed);
         store.history = History::restored(head.history, times).ok_or(damaged)?;
@@ -224,9 +223,8 @@ impl Store {
         for name in names {
             let mut theirs = Object::default();
             other.keys.restore(&name, |object| theirs = std::mem::take(object));
-            self.keys.restore(&name, |ours| {
-                ours.merge(theirs, &sides, Env { history: &self.history, seed });
-            });
+            let env = Env { history: &self.history, seed };
+            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, env));
             self.missing.note(&self.keys, &name);
         }
         self.read_reserved();
@@ -238,7 +236,7 @@ impl Store {
 
     /// Begins to save the present content as an RDB file. An earlier save ends.
     pub fn begin_save(&mut self) {
-        self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries().codes())));
+        self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries())));
     }
 
     /// Returns a chunk of about `limit` bytes, for [`quipu_rdb::Writer::add`], and true if it is the last one. Returns `None` if there

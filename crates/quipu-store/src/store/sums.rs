@@ -51,9 +51,7 @@ impl<'a> SumReader<'a> {
             Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
             Content::Counter(partials) => {
                 let others = partials.iter().filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
-                others
-                    .map(|partial| (None, self.named(partial.incarnation(), partial.total().into())))
-                    .collect()
+                others.map(|sum| (None, self.named(sum.incarnation(), sum.total().into()))).collect()
             }
             Content::Hash(fields) => self.seen(counters(fields)),
             Content::Object(object) if object.is_written_string() => Vec::new(),
@@ -105,12 +103,10 @@ impl<'a> SumReader<'a> {
         };
         let parts: SmallVec<[(Dot, Number); 4]> =
             scalar.parts().filter(|(last, _)| is_foldable(*last)).collect();
-        let is_latest = |dot: Dot| {
-            let mut others = parts.iter().map(|(other, _)| other.incarnation());
-            others
-                .all(|other| other == dot.incarnation() || self.history.seen_of(dot.incarnation(), other) > 0)
-        };
-        let latest = parts.iter().map(|(last, _)| *last).filter(|last| is_latest(*last));
+        let has_seen = |by: Incarnation, other| other == by || self.history.seen_of(by, other) > 0;
+        let is_latest =
+            |dot: &Dot| parts.iter().all(|(other, _)| has_seen(dot.incarnation(), other.incarnation()));
+        let latest = parts.iter().map(|(last, _)| *last).filter(is_latest);
         let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
         let total = parts.iter().fold(Number::ZERO, |sum, (_, part)| sum.plus(part)).fitted(format);
         let increments = parts.iter().filter_map(|(last, _)| {

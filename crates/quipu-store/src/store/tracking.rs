@@ -117,10 +117,8 @@ impl Tracking {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::{NodeName, ReplicaId};
-
-    use crate::testing::{old_store, say};
-    use crate::{FORMAT, Receipt, Store};
+    use crate::Store;
+    use crate::testing::{apply, frames_of, old_store, pair, say, say_all};
 
     /// Returns the reported keys as text: `*` for all, and each other one with its readers.
     fn stale(store: &mut Store) -> String {
@@ -132,9 +130,7 @@ mod tests {
 
     #[test]
     fn changes_here_and_at_other_sites_are_reported_once() {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
-        paris.write_format(FORMAT);
-        tokyo.write_format(FORMAT);
+        let [mut paris, mut tokyo] = pair();
         tokyo.tracking.report_changes(false);
         let read = |store: &mut Store| {
             for (key, client) in [("a", 2), ("a", 1), ("n", 1), ("a", 2), ("s", 1)] {
@@ -156,12 +152,8 @@ mod tests {
             assert_eq!(stale(&mut tokyo), reported, "{line}");
         }
         read(&mut tokyo);
-        say(&mut paris, "INCR n");
-        say(&mut paris, "SADD s x");
-        say(&mut paris, "SET other 1");
-        for frame in paris.take_frames() {
-            assert_eq!(tokyo.receive(&frame.bytes), Ok(Receipt::Applied));
-        }
+        say_all(&mut paris, "INCR n; SADD s x; SET other 1");
+        apply(&mut tokyo, &frames_of(&mut paris));
         assert_eq!(stale(&mut tokyo), "s[1] n[1]");
         tokyo.tracking.end_reports();
         say(&mut tokyo, "SET a 1");
@@ -170,7 +162,7 @@ mod tests {
 
     #[test]
     fn the_oldest_of_too_many_keys_counts_as_changed() {
-        let mut store = Store::new(ReplicaId::new(NodeName::new("paris"), 1), 7);
+        let mut store = old_store("paris");
         store.tracking.report_changes(true);
         for key in ["b", "a", "b", "c", "d"] {
             store.tracking.note_reader(key.as_bytes(), 1, 2, u64::MAX);

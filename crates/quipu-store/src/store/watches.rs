@@ -98,7 +98,6 @@ impl Watches {
         self.counts.is_empty()
     }
 
-    /// Notes a change of a key.
     pub(super) fn note(&mut self, key: &[u8]) {
         self.reserved += u64::from(key == RESERVED);
         if let Some((changes, _)) = self.counts.get_mut(key) {
@@ -115,7 +114,6 @@ impl Watches {
         }
     }
 
-    /// Notes that databases were exchanged.
     pub(super) fn note_swap(&mut self) {
         self.is_swapped |= !self.awaited.is_empty();
     }

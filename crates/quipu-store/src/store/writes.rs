@@ -248,7 +248,6 @@ impl Store {
         }
     }
 
-    /// Writes a field of a hash.
     pub(crate) fn write_field(&mut self, key: &[u8], field: &[u8], value: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -256,7 +255,6 @@ impl Store {
         self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen: borrowed(&sums) });
     }
 
-    /// Removes a field of a hash.
     pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
@@ -316,10 +314,8 @@ impl Store {
         let me = self.id().node;
         let due = self.replay.release(&self.keys, max, |dot| {
             let site = self.history.id(dot.incarnation()).node;
-            let is_member = |members: &Fields| {
-                members.visible(site.as_str().as_bytes(), &self.history) != Visible::Nothing
-            };
-            site == me || !members.is_some_and(is_member)
+            let entry = members.map(|members| members.visible(site.as_str().as_bytes(), &self.history));
+            site == me || matches!(entry, None | Some(Visible::Nothing))
         });
         for (key, expiry) in due {
             // A key whose time has passed expires as others do, so a concurrent extension still counts.

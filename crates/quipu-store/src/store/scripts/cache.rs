@@ -8,7 +8,7 @@ use crate::protocol::ErrorReply;
 /// Maximum number of scripts that stay known without `SCRIPT LOAD`, as in Redis.
 const EVALUATED: usize = 500;
 
-/// Maximum number of bytes of those scripts. The latest one stays even if it is larger.
+/// Maximum number of bytes of the scripts without `SCRIPT LOAD`. The latest one stays even if it is larger.
 const MAX_EVALUATED_BYTES: usize = 16 << 20;
 
 /// Maximum number of bytes of the scripts from `SCRIPT LOAD`. Clients rely on these, so none is evicted.
@@ -23,7 +23,7 @@ const FULL: &str = "OOM the script cache is full (64 MB): pass values as argumen
 pub(crate) struct Cache {
     /// The texts, and whether `SCRIPT LOAD` has brought them.
     texts: BTreeMap<Hash, (Box<[u8]>, bool)>,
-    /// The others, oldest first.
+    /// The scripts that only `EVAL` has brought, oldest first.
     evaluated: VecDeque<Hash>,
     evaluated_bytes: usize,
     loaded_bytes: usize,
@@ -80,13 +80,11 @@ mod tests {
 
     #[test]
     fn the_cache_has_a_limit_in_bytes() {
-        let (mut cache, text) = (Cache::default(), vec![b' '; 5 << 20]);
+        let mut cache = Cache::default();
+        let text = vec![b' '; 5 << 20];
         let hash = |number: u8| [b'a' + number; 40];
         (0..5).for_each(|number| cache.add(hash(number), &text));
-        assert_eq!(
-            (0..5).filter(|number| cache.find(&hash(*number)).is_some()).collect::<Vec<_>>(),
-            [2, 3, 4]
-        );
+        assert!((0..5).filter(|number| cache.find(&hash(*number)).is_some()).eq([2, 3, 4]));
         let loaded = (4..20).take_while(|number| cache.load(hash(*number), &text).is_ok()).count();
         assert_eq!(loaded, 12);
         assert!(cache.load(hash(4), &text).is_ok(), "a script that is loaded needs no room");

@@ -17,18 +17,17 @@ impl ScriptFlags {
         let end = line.iter().position(|byte| *byte == b'\n');
         let end = end.ok_or(ErrorReply::new("ERR Invalid script shebang"))?;
         let line = String::from_utf8_lossy(&line[..end]);
-        let mut args = line.split_whitespace();
-        let engine = args.next().unwrap_or_default();
+        let mut words = line.split_whitespace();
+        let engine = words.next().unwrap_or_default();
         if engine != "lua" {
-            return Err(ErrorReply::from(format!("ERR Unexpected engine in script shebang: #!{engine}")));
+            return Err(format!("ERR Unexpected engine in script shebang: #!{engine}").into());
         }
         let mut bits = 0;
-        for arg in args {
-            let flags = arg.strip_prefix("flags=");
-            let flags =
-                flags.ok_or_else(|| ErrorReply::from(format!("ERR Unknown lua shebang option: {arg}")))?;
+        for word in words {
+            let unknown = || format!("ERR Unknown lua shebang option: {word}");
+            let flags = word.strip_prefix("flags=").ok_or_else(unknown)?;
             for flag in flags.split(',').filter(|flag| !flag.is_empty()) {
-                let unknown = || ErrorReply::from(format!("ERR Unexpected flag in script shebang: {flag}"));
+                let unknown = || format!("ERR Unexpected flag in script shebang: {flag}");
                 bits |= bit_of(flag.as_bytes()).ok_or_else(unknown)?;
             }
         }
@@ -53,7 +52,6 @@ impl ScriptFlags {
     }
 }
 
-/// Returns the bit of the flag with this name.
 pub(crate) fn bit_of(name: &[u8]) -> Option<u8> {
     FLAGS.iter().position(|flag| flag.as_bytes() == name).map(|at| 1 << at)
 }

@@ -72,7 +72,6 @@ impl Libraries {
         &self.all
     }
 
-    /// Returns the codes of all libraries.
     pub(crate) fn codes(&self) -> impl Iterator<Item = &[u8]> {
         self.all.values().map(|library| &library.code[..])
     }

@@ -16,7 +16,6 @@ pub(crate) use libraries::{LIBRARY_FIELD, Library, LibraryFunction};
 /// The SHA1 hash of a script, in hexadecimal digits.
 pub type Hash = [u8; 40];
 
-/// Returns the hash of a script.
 pub(crate) fn hash(text: &[u8]) -> Hash {
     let mut hash = [b'0'; 40];
     hash.copy_from_slice(sha1_smol::Sha1::from(text).digest().to_string().as_bytes());
