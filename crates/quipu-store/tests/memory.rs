@@ -120,7 +120,8 @@ fn size_of_member(members: usize, grows: bool) -> usize {
             store.take_frames().for_each(drop);
         }
         let points = if grows { number } else { rng.usize(..1_000_000_000) };
-        let (points, member) = (points.to_string(), format!("{number:010}"));
+        let points = points.to_string();
+        let member = format!("{number:010}");
         execute(
             &mut store,
             Database::STORED,
@@ -162,7 +163,8 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
             execute(&mut store, Database::STORED, &args, &mut Replies::default());
         }
         store.take_frames().for_each(drop);
-        let (mut from, mut chunks) = (Some(Cursor::default()), 0);
+        let mut from = Some(Cursor::default());
+        let mut chunks = 0;
         while let Some(at) = from {
             let before = ALLOCATOR.total_allocated();
             from = store.snapshot_chunk(at, 1000).1;

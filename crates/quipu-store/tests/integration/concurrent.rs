@@ -340,7 +340,7 @@ fn members_that_both_sites_added_cost_little_more_than_others() {
     // A search through all concurrent additions for each member takes many times as long. The shortest of several
     // times does not depend on what else the machine does.
     let shortest = |both| (0..3).map(|_| time_of_a_set(both)).min().expect("there are three");
-    let (one, both) = (shortest(false), shortest(true));
+    let [one, both] = [shortest(false), shortest(true)];
     assert!(both < one * 5, "{both:?} instead of {one:?}");
 }
 

@@ -1,7 +1,7 @@
 //! The cost of every command with small and with large data, at the site that runs it and at one that applies its changes.
 //!
 //! The test runs itself under Valgrind's Callgrind, which counts executed instructions. The counts do not depend on the load of
-//! the machine, and include every loop, snapshot and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
+//! the machine, and include every loop, copy and allocation, so new code needs no counters. `cost/cases.txt` has the commands.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -105,7 +105,8 @@ fn no_command_costs_more_than_redis_documents() {
     let expected: usize = cases.iter().map(|case| 2 * case.runs()).sum();
     let [small, large] = SIZES.map(|size| start(size, expected)).map(|(child, path)| counts(child, &path));
     assert_eq!([small.len(), large.len()], [expected; 2], "the number of measurements");
-    let (mut from, mut failures) = (0, Vec::new());
+    let mut from = 0;
+    let mut failures = Vec::new();
     for case in &cases {
         let least = |counts: &[usize], site: usize| {
             (0..case.runs()).map(|run| counts[from + 2 * run + site]).min().unwrap()
@@ -158,7 +159,8 @@ fn start(size: usize, count: usize) -> (Child, PathBuf) {
 fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     let status = child.wait().unwrap();
     assert!(status.success(), "the commands ended with {status}");
-    let (profile, mut counts) = (std::fs::read_to_string(path).unwrap(), BTreeMap::new());
+    let profile = std::fs::read_to_string(path).unwrap();
+    let mut counts = BTreeMap::new();
     // A function is listed as `fn=name'depth`. Each of its calls has three lines: `cfn=name`, `calls=number`, and `line cost`.
     for function in profile.split("\nfn=").filter_map(|function| function.strip_prefix(MEASURED)) {
         let depth: usize = function.lines().next().unwrap().trim_start_matches('\'').parse().unwrap_or(1);

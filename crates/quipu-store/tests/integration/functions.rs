@@ -37,7 +37,7 @@ fn exchange(one: &mut Store, other: &mut Store) {
 
 #[test]
 fn all_sites_have_the_libraries_and_a_flush_leaves_them() {
-    let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+    let [mut paris, mut tokyo] = [store("paris"), store("tokyo")];
     assert_eq!(call(&mut paris, &["FUNCTION", "LOAD", &library("a", "f", "one")]), bulk("a"));
     exchange(&mut paris, &mut tokyo);
     assert_eq!(call(&mut tokyo, &["FCALL", "f", "0"]), bulk("one"));
@@ -80,7 +80,7 @@ fn libraries_are_restored_from_a_dump() {
 /// Without a home, sites that cannot reach each other can load two functions with one name.
 #[test]
 fn sites_agree_on_functions_that_were_loaded_at_the_same_time() {
-    let (mut paris, mut tokyo) = (store("paris"), store("tokyo"));
+    let [mut paris, mut tokyo] = [store("paris"), store("tokyo")];
     call(&mut paris, &["FUNCTION", "LOAD", &library("b", "f", "of paris")]);
     call(&mut tokyo, &["FUNCTION", "LOAD", &library("a", "F", "of tokyo")]);
     exchange(&mut paris, &mut tokyo);

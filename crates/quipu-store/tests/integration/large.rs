@@ -80,7 +80,7 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
 }
 
 #[test]
-fn sort_refuses_to_store_many_snapshots_of_one_key() {
+fn sort_refuses_to_store_many_copies_of_one_key() {
     let mut store = store();
     say(&mut store, "SETRANGE k1 1000000 x");
     say(&mut store, &format!("RPUSH l {}", "1 ".repeat(1000)));
@@ -101,13 +101,16 @@ fn writes_far_into_a_string_do_not_replicate_the_gap() {
 
 #[test]
 fn a_part_of_a_bitmap_equals_that_of_its_string() {
-    let (mut store, mut rng) = (store(), fastrand::Rng::with_seed(1));
+    let mut store = store();
+    let mut rng = fastrand::Rng::with_seed(1);
     say(&mut store, "SETRANGE bits 4090 some-written-bytes");
     for _ in 0..300 {
         say(&mut store, &format!("SETBIT bits {} {}", rng.u32(32_700..33_000), rng.u8(..2)));
         say(&mut store, "COPY bits string REPLACE");
-        let (from, until) = (rng.u32(4080..4130), rng.u32(4080..4130));
-        let (first, last) = (8 * from + rng.u32(..8), 8 * until + rng.u32(..8));
+        let from = rng.u32(4080..4130);
+        let until = rng.u32(4080..4130);
+        let first = 8 * from + rng.u32(..8);
+        let last = 8 * until + rng.u32(..8);
         for line in [
             "STRLEN @".to_owned(),
             format!("GETRANGE @ {from} {until}"),

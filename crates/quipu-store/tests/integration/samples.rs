@@ -29,7 +29,8 @@ fn say(store: &mut Store, database: usize, line: &str) -> Reply {
 
 /// Restores all values of a file. Returns their keys with the numbers of their databases.
 fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
-    let (mut reader, mut keys) = (Reader::new(Input::new(file)).unwrap(), Vec::new());
+    let mut reader = Reader::new(Input::new(file)).unwrap();
+    let mut keys = Vec::new();
     while let Some(item) = reader.next_item().unwrap() {
         let Item::Value(chunk) = item else { continue };
         let database = usize::try_from(chunk.database).unwrap();
@@ -82,7 +83,7 @@ fn restored_values_are_those_of_the_same_commands() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../quipu-rdb/tests/samples");
     let commands = fs::read_to_string(directory.join("commands.txt")).unwrap();
     for version in ["redis-6.2", "redis-7.0", "redis-7.2", "redis-7.4", "redis-8.8", "valkey-9.1"] {
-        let (mut here, mut there) = (store(), store());
+        let [mut here, mut there] = [store(), store()];
         let mut database = 0;
         for line in commands.lines() {
             if let Some(number) = line.strip_prefix("SELECT ") {
@@ -98,7 +99,7 @@ fn restored_values_are_those_of_the_same_commands() {
             if key.starts_with("fields") {
                 assert_eq!(say(&mut there, database, &format!("HGET {key} a")), Reply::Bulk(b"1".to_vec()));
             } else {
-                let (ours, theirs) = (shown(&mut here, database, &key), shown(&mut there, database, &key));
+                let [ours, theirs] = [shown(&mut here, database, &key), shown(&mut there, database, &key)];
                 assert_eq!(theirs, ours, "{version}: {key}");
             }
         }

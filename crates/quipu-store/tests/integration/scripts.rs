@@ -39,7 +39,8 @@ fn replies_are_those_of_redis() {
     let lines: Vec<&str> = RECORDED.lines().filter(|line| !line.starts_with("# ")).collect();
     let mut problems = Vec::new();
     for pair in lines.chunks(2) {
-        let (script, wanted) = (pair[0], pair[1].trim_start());
+        let script = pair[0];
+        let wanted = pair[1].trim_start();
         let reply = run(&mut store(), &[b"EVAL", script.as_bytes(), b"1", b"key", b"a", b"5"]);
         if show(&reply) != wanted {
             problems.push(format!("{script}\n  Redis {wanted}\n  here  {}", show(&reply)));
@@ -156,7 +157,8 @@ fn values_survive_both_formats() {
 /// The host looks at other clients between two parts of a script.
 #[test]
 fn a_part_of_a_script_runs_a_limited_number_of_commands() {
-    let (mut store, eval) = (store(), CommandSpec::find(&[b"eval"]).expect("the command exists"));
+    let mut store = store();
+    let eval = CommandSpec::find(&[b"eval"]).expect("the command exists");
     let endless = b"while true do redis.call('incr', KEYS[1]) end";
     let mut script = Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
     assert!(!script.run(&mut DirectCaller::new(&mut store, Database::STORED), &mut Replies::default()));
@@ -246,10 +248,11 @@ impl Caller for Slow {
 
 #[test]
 fn slow_commands_pause_and_stop_a_script() {
-    let (mut host, command) = (Slow(store()), CommandSpec::find(&[b"eval"]).unwrap());
+    let mut host = Slow(store());
+    let command = CommandSpec::find(&[b"eval"]).unwrap();
     let endless = b"while true do redis.call('incr', 'n') end";
-    let (mut script, mut replies) =
-        (Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap(), Replies::default());
+    let mut script = Script::begin(&mut host.0, command, &[endless, b"0"]).unwrap();
+    let mut replies = Replies::default();
     assert!(!script.run(&mut host, &mut replies));
     assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"1\"");
     script.run_at_once(&mut host, &mut replies);
@@ -260,7 +263,8 @@ fn slow_commands_pause_and_stop_a_script() {
 #[test]
 fn older_sites_get_only_the_types_that_they_know() {
     let recorded = |format: u8, script: &str| {
-        let (mut host, mut recording) = (Slow(store()), Recording::default());
+        let mut host = Slow(store());
+        let mut recording = Recording::default();
         host.0.write_format(format);
         let command = CommandSpec::find(&[b"eval"]).unwrap();
         Script::begin(&mut host.0, command, &[script.as_bytes(), b"0"])
@@ -298,12 +302,13 @@ fn a_read_only_script_cannot_publish() {
 }
 
 #[test]
-fn plain_snapshots_fit_the_budget_of_a_script_that_cannot_pause() {
+fn plain_copies_fit_the_budget_of_a_script_that_cannot_pause() {
     for text in [
         "local s = '' for i = 1, 20000 do s = s .. '0123456789' end return #s / 10",
         "local t, n = {}, 0 for i = 1, 20000 do t[i] = i end while table.remove(t, 1) do n = n + 1 end return n",
     ] {
-        let (mut store, mut replies) = (store(), Replies::default());
+        let mut store = store();
+        let mut replies = Replies::default();
         let mut script =
             Script::begin(&mut store, CommandSpec::find(&[b"eval"]).unwrap(), &[text.as_bytes(), b"0"])
                 .unwrap();

@@ -206,10 +206,12 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
     let receive = |store: &mut Store, frames: &[Frame]| {
         assert!(frames.iter().all(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)));
     };
-    let (source, me) = (&mut sites.stores[0], ReplicaId::new(NodeName::new("c"), 1));
+    let source = &mut sites.stores[0];
+    let me = ReplicaId::new(NodeName::new("c"), 1);
     receive(source, &old);
     let mut snapshot = Store::restore(me, 3, &source.snapshot_head()).expect("the head is whole");
-    let (mut next, mut chunks) = (Some(Cursor::default()), 0);
+    let mut next = Some(Cursor::default());
+    let mut chunks = 0;
     while let Some(from) = next {
         if chunks == before {
             receive(source, &expire);

@@ -170,12 +170,16 @@ fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
 #[test]
 fn no_mix_of_removals_and_expiries_makes_pieces() {
     for seed in 0..60 {
-        let (mut sites, mut rng) = (shops(), fastrand::Rng::with_seed(seed));
+        let mut sites = shops();
+        let mut rng = fastrand::Rng::with_seed(seed);
         // Each addition, the sites that know it, and true once a removal has seen it.
-        let (mut added, mut sold, mut now) = (vec![(10, [true; 2], false)], 0, BEGIN);
+        let mut added = vec![(10, [true; 2], false)];
+        let mut sold = 0;
+        let mut now = BEGIN;
         let leads = [0, 1].map(|_| rng.u64(..1500));
         for _ in 0..60 {
-            let (site, count) = (rng.usize(..2), rng.i64(1..8));
+            let site = rng.usize(..2);
+            let count = rng.i64(1..8);
             now += rng.u64(..400);
             sites.stores[site].set_time(now + leads[site]);
             let line = match rng.u8(..16) {
@@ -230,7 +234,8 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(0, "PEXPIRE k 5000");
     sites.heal();
-    let (id, source) = (ReplicaId::new(NodeName::new("c"), 1), &sites.stores[0]);
+    let id = ReplicaId::new(NodeName::new("c"), 1);
+    let source = &sites.stores[0];
     let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
     absent.add_chunk(&source.snapshot_chunk(Cursor::default(), 1000).0).unwrap();
     execute(&mut absent, Database::STORED, &[b"PERSIST", b"k"], &mut Replies::default());

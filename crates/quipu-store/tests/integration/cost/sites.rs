@@ -75,7 +75,8 @@ impl Sites {
     fn repeat(&mut self, site: usize, line: &str, run: usize) {
         let counted = line.strip_prefix('{').and_then(|rest| rest.split_once("} "));
         let (count, line) = counted.map_or((1, line), |(count, line)| (self.count(count), line));
-        let (args, mut replies) = (self.args(line, run), Replies::default());
+        let args = self.args(line, run);
+        let mut replies = Replies::default();
         for number in 1..=count {
             let args: Vec<_> = args.iter().map(|arg| numbered(arg, counted.map(|_| number), site)).collect();
             execute(
