@@ -208,8 +208,9 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),
     };
-    let mut named = std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)));
-    changes.iter().any(affects) || named.any(|is_named| is_named)
+    let mut matches =
+        std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)));
+    changes.iter().any(affects) || matches.any(|is_match| is_match)
 }
 
 #[cfg(test)]

@@ -86,7 +86,9 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
 #[test]
 fn snapshots_have_the_ids_and_the_increments_that_do_not_count() {
     let mut sites = [store("a", 1), store("b", 2)];
-    sites.iter_mut().for_each(|site| count(site, 200));
+    for site in &mut sites {
+        count(site, 200);
+    }
     heal(&mut sites);
     assert!(sites[0].chunks(1000).count() > 5);
     let mut snapshot = restored(&sites[0], "c", 3);
