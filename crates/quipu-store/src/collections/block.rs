@@ -123,7 +123,8 @@ impl<V: Packed> Block<V> {
     pub(crate) fn find(&self, name: &[u8]) -> Result<BlockEntry<'_>, usize> {
         let bytes = &self.bytes[..];
         let last = name.last().copied().unwrap_or(0);
-        let (mut at, mut count) = (self.begin(), 0);
+        let mut at = self.begin();
+        let mut count = 0;
         while at + 1 < bytes.len() {
             let (head, length) = (bytes[at], bytes[at + 1]);
             let size = usize::from(head >> FORM_BITS);
@@ -154,7 +155,8 @@ impl<V: Packed> Block<V> {
         } else {
             let head = take(rest);
             form = (head & ((1 << FORM_BITS) - 1)) as u8;
-            (size, length) = (usize::try_from(head >> FORM_BITS).unwrap_or(usize::MAX), take_length(rest));
+            [size, length] =
+                [head >> FORM_BITS, take(rest)].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         }
         let (name, after) = rest.split_at(size);
         let (value, after) = after.split_at(length);
@@ -291,8 +293,8 @@ impl<V: Packed> Block<V> {
 
     pub(crate) fn origin(&self) -> Origin {
         let mut bytes = &self.bytes[1..];
-        let (incarnation, number) = (take_incarnation(&mut bytes), take(&mut bytes));
-        Origin { dot: Dot::new(incarnation, number), time: take(&mut bytes) }
+        let dot = Dot::new(take_incarnation(&mut bytes), take(&mut bytes));
+        Origin { dot, time: take(&mut bytes) }
     }
 }
 
@@ -337,10 +339,6 @@ impl Origin {
 fn write_head(bytes: &mut Vec<u8>, name: &[u8], form: u8, length: usize) {
     write(bytes, (name.len() as u64) << FORM_BITS | u64::from(form));
     write(bytes, length as u64);
-}
-
-fn take_length(bytes: &mut &[u8]) -> usize {
-    usize::try_from(take(bytes)).unwrap_or(usize::MAX)
 }
 
 fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {

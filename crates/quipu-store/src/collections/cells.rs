@@ -9,7 +9,6 @@ const WORD: usize = 64;
 /// Words that the tree counts together.
 const GROUP: usize = 8;
 
-/// A set of cells.
 #[derive(Clone, Default)]
 pub(crate) struct Cells {
     words: Vec<u64>,
@@ -50,7 +49,8 @@ impl Cells {
     /// Returns the cell that has `rank` lower ones in the set.
     pub(crate) fn nth(&self, rank: usize) -> Option<u32> {
         let mut rest = u32::try_from(rank).ok().filter(|_| rank < self.len)?;
-        let (mut group, mut step) = (0, self.tree.len().next_power_of_two());
+        let mut group = 0;
+        let mut step = self.tree.len().next_power_of_two();
         while step > 0 {
             if let Some(count) = self.tree.get(group + step - 1).filter(|count| **count <= rest) {
                 (group, rest) = (group + step, rest - count);
@@ -148,7 +148,8 @@ mod tests {
     fn cells_do_what_an_ordered_set_does() {
         let mut rng = fastrand::Rng::with_seed(4);
         for (spread, size) in [(1, 2000), (3, 400), (30, 40), (1000, 10)] {
-            let (mut cells, mut set) = (Cells::default(), BTreeSet::new());
+            let mut cells = Cells::default();
+            let mut set = BTreeSet::new();
             for step in 1..2000 {
                 let cell = rng.u32(..spread * step);
                 let known = set.range(cell..).next().copied().unwrap_or(cell);

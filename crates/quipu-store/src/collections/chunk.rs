@@ -222,24 +222,18 @@ impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
 
     #[inline]
     fn next(&mut self) -> Option<Element<'a, S>> {
-        let (head, rest) = self.rest.split_first()?;
-        self.rest = rest;
-        let (form, mut length) = (head & ((1 << FORM_BITS) - 1), usize::from(head >> FORM_BITS));
+        let head = self.rest.split_off_first()?;
+        let form = head & ((1 << FORM_BITS) - 1);
+        let mut length = usize::from(head >> FORM_BITS);
         if length == usize::from(LONG) {
             length = length.checked_add(usize::try_from(read(&mut self.rest)?).ok()?)?;
         }
-        let at = if form == GENERAL {
+        if form == GENERAL {
             self.last = S::Last::default();
-            None
-        } else {
-            Some(S::unpack(form, &mut self.last, &mut self.rest)?)
-        };
-        let (value, rest) = self.rest.split_at_checked(length)?;
-        self.rest = rest;
-        Some(match at {
-            Some((incarnation, at)) => Element::Simple { incarnation, at, value },
-            None => Element::General(Cow::Borrowed(value)),
-        })
+            return Some(Element::General(Cow::Borrowed(self.rest.split_off(..length)?)));
+        }
+        let (incarnation, at) = S::unpack(form, &mut self.last, &mut self.rest)?;
+        Some(Element::Simple { incarnation, at, value: self.rest.split_off(..length)? })
     }
 }
 
@@ -269,11 +263,11 @@ impl<S: SimplePosition> Writer<S> {
             Element::Simple { value, .. } => *value,
             Element::General(general) => &general[..],
         };
-        let (head, length) = (self.bytes.len(), value.len());
-        let short = u8::try_from(length).map_or(LONG, |length| length.min(LONG));
+        let head = self.bytes.len();
+        let short = u8::try_from(value.len()).map_or(LONG, |length| length.min(LONG));
         self.bytes.push(short << FORM_BITS);
         if short == LONG {
-            write(&mut self.bytes, (length - usize::from(LONG)) as u64);
+            write(&mut self.bytes, (value.len() - usize::from(LONG)) as u64);
         }
         self.bytes[head] |= if let Element::Simple { incarnation, at, .. } = element {
             at.pack(*incarnation, &mut self.last, &mut self.bytes)
@@ -307,7 +301,8 @@ pub(crate) fn replace<S: SimplePosition>(chunk: &mut Vec<u8>, range: &Range<usiz
 
 /// Replaces a part of the bytes.
 fn overwrite(bytes: &mut Vec<u8>, range: Range<usize>, new: &[u8]) {
-    let (old, end) = (bytes.len(), range.start + new.len());
+    let old = bytes.len();
+    let end = range.start + new.len();
     if end > range.end {
         let more = end - range.end;
         if old + more > bytes.capacity() {
@@ -356,7 +351,8 @@ mod tests {
     fn elements_come_back_as_they_were() {
         for seed in 0..300 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let (mut chunk, mut all) = (Vec::new(), elements(&mut rng, 20));
+            let mut chunk = Vec::new();
+            let mut all = elements(&mut rng, 20);
             replace(&mut chunk, &(0..0), &all);
             for _ in 0..10 {
                 let until = rng.usize(..=all.len());
@@ -385,8 +381,7 @@ mod tests {
     fn damaged_bytes_end_the_elements() {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..10_000 {
-            let length = rng.usize(..40);
-            let bytes: Vec<u8> = (0..length).map(|_| rng.u8(..)).collect();
+            let bytes: Vec<u8> = (0..rng.usize(..40)).map(|_| rng.u8(..)).collect();
             assert!(Elements::<Step>::new(&bytes).take(100).count() <= 40);
         }
     }

@@ -74,8 +74,9 @@ impl Index {
         let half = 1 << (self.bits - bits);
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
-        let full = std::mem::replace(&mut self.shards[at], Shard::with(bits));
-        self.shards.push(Shard::with(bits));
+        let empty = || Shard { cells: HashTable::with_capacity(FULL), bits };
+        let full = std::mem::replace(&mut self.shards[at], empty());
+        self.shards.push(empty());
         for cell in full.cells {
             let hash = hash_of(cell);
             let at = self.shard(hash);
@@ -86,12 +87,6 @@ impl Index {
     #[inline]
     fn shard(&self, hash: u64) -> usize {
         self.directory.get(first_bits(hash, self.bits)).map_or(0, |shard| *shard as usize)
-    }
-}
-
-impl Shard {
-    fn with(bits: u32) -> Self {
-        Self { cells: HashTable::with_capacity(FULL), bits }
     }
 }
 

@@ -37,7 +37,8 @@ impl Order {
 
     /// Returns the number of entries for which `is_before` is true. They must come before all others.
     pub(crate) fn count(&self, mut is_before: impl FnMut(u32) -> bool) -> usize {
-        let (mut node, mut count) = (&self.root, 0);
+        let mut node = &self.root;
+        let mut count = 0;
         loop {
             match node {
                 Node::Leaf(cells) => return count + cells.partition_point(|cell| is_before(*cell)),
@@ -120,12 +121,9 @@ impl DoubleEndedIterator for OrderedCells<'_> {
 
 impl Node {
     fn first(&self) -> Option<u32> {
-        let mut node = self;
-        loop {
-            match node {
-                Self::Leaf(cells) => return cells.first().copied(),
-                Self::Inner(children) => node = &children.first()?.1,
-            }
+        match self {
+            Self::Leaf(cells) => cells.first().copied(),
+            Self::Inner(children) => children.first()?.1.first(),
         }
     }
 
@@ -151,7 +149,8 @@ impl Node {
                 let child = find(children, &mut at, true);
                 children[child].0 += 1;
                 let new = children[child].1.insert(at, cell)?;
-                let (len, next) = (new.len(), child + 1);
+                let len = new.len();
+                let next = child + 1;
                 children[child].0 -= len;
                 let mut second = split(children, next);
                 match &mut second {
@@ -183,12 +182,9 @@ impl Node {
 
     /// Returns the leaf with an entry, which must exist, and the position there.
     fn leaf(&self, mut at: usize) -> (&[u32], usize) {
-        let mut node = self;
-        loop {
-            match node {
-                Self::Leaf(cells) => return (cells, at),
-                Self::Inner(children) => node = &children[find(children, &mut at, false)].1,
-            }
+        match self {
+            Self::Leaf(cells) => (cells, at),
+            Self::Inner(children) => children[find(children, &mut at, false)].1.leaf(at),
         }
     }
 
@@ -252,7 +248,8 @@ mod tests {
     fn an_order_does_what_a_list_does() {
         let mut rng = fastrand::Rng::with_seed(3);
         for (steps, grows) in [(30_000, 5), (30_000, 9), (3_000, 5)] {
-            let (mut order, mut list) = (Order::default(), Vec::new());
+            let mut order = Order::default();
+            let mut list = Vec::new();
             for step in 0..2 * steps {
                 let wants_more = rng.u8(..10) < if step < steps { grows } else { 10 - grows };
                 if wants_more || list.is_empty() {

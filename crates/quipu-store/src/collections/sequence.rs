@@ -33,7 +33,6 @@ impl<S: SimplePosition> Default for Sequence<S> {
 
 /// Reading.
 impl<S: SimplePosition> Sequence<S> {
-    /// Number of elements.
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Small(chunk) => Elements::<S>::new(chunk).count(),
@@ -104,11 +103,7 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Returns the elements of some chunks, beginning with the last one.
     pub(crate) fn elements_back_in(&self, chunks: Range<usize>) -> impl Iterator<Item = Element<'_, S>> {
-        chunks.rev().flat_map(|chunk| {
-            let mut elements: Vec<_> = Elements::new(self.chunk(chunk)).collect();
-            elements.reverse();
-            elements
-        })
+        chunks.rev().flat_map(|chunk| Elements::new(self.chunk(chunk)).collect::<Vec<_>>().into_iter().rev())
     }
 
     pub(crate) fn chunks(&self) -> usize {
@@ -362,14 +357,11 @@ impl<S: SimplePosition> Container for Sequence<S> {
     }
 
     fn join(&mut self, other: Self) {
-        let mut elements = other.elements(0);
+        let mut elements = other.elements(0).peekable();
         let mut batch = Vec::new();
-        loop {
+        while elements.peek().is_some() {
             batch.clear();
             batch.extend(elements.by_ref().take(ENTRIES));
-            if batch.is_empty() {
-                return;
-            }
             self.add(&batch);
         }
     }

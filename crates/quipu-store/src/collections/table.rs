@@ -43,7 +43,6 @@ impl<V> Table<V> {
         }
     }
 
-    /// Number of entries.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -131,22 +130,19 @@ impl<V> Table<V> {
     /// Returns the cell of a name. A new name gets the value that `make` returns.
     #[inline]
     pub(crate) fn find_or_insert(&mut self, name: &[u8], make: impl FnOnce() -> V) -> u32 {
-        match self.find(name) {
-            Some(cell) => cell,
-            None => self.insert(name, make()),
-        }
+        self.find(name).unwrap_or_else(|| self.insert(name, make()))
     }
 
     /// Inserts a name that the table does not have, and returns its cell.
     pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
         let cell = self.entries.insert(Some((self.long.insert(name), value)));
         self.used.insert(cell);
-        let (entries, long, hasher) = (&self.entries, &self.long, &self.hasher);
+        let Self { entries, long, hasher, index, .. } = self;
         let hash_of = |cell: u32| {
             let name = entries.get(cell).and_then(Option::as_ref).map(|(name, _)| long.get(name));
             hasher.hash_one(name.unwrap_or_default())
         };
-        self.index.insert(hasher.hash_one(name), cell, hash_of);
+        index.insert(hasher.hash_one(name), cell, hash_of);
         cell
     }
 
@@ -160,7 +156,6 @@ impl<V> Table<V> {
         Some(value)
     }
 
-    /// Removes all entries.
     pub(crate) fn clear(&mut self) {
         (self.entries, self.used, self.long, self.index) = Default::default();
     }
@@ -198,7 +193,8 @@ mod tests {
     #[test]
     fn a_table_does_what_a_map_does() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let (mut table, mut map) = (Table::new(7), BTreeMap::new());
+        let mut table = Table::new(7);
+        let mut map = BTreeMap::new();
         for step in 0..60_000_u32 {
             // Every tenth name is too long to be stored inline.
             let number = rng.u16(..9000);
