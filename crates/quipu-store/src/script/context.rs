@@ -1,5 +1,6 @@
 //! The functions of `redis` that need the store, and the budgets for the commands that a script calls.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use quipu_lua::{Call, Error, Host, Value, general};
@@ -133,26 +134,22 @@ impl<'a> Context<'a> {
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
             return Err(Error::end("the script writes too much and was stopped"));
         }
-        let Some(command) = command else {
-            if publishes && self.state.is_read_only {
-                out.error(READ_ONLY);
-                return Ok(());
+        match command {
+            None if publishes && self.state.is_read_only => out.error(READ_ONLY),
+            None => {
+                if publishes {
+                    self.state.growth += args.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
+                }
+                self.execute_other(args, out);
             }
-            if publishes {
-                self.state.growth += args.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
+            Some(command) if let Some(error) = self.refusal(command, args) => out.error(&error),
+            Some(command) if command.writes => {
+                self.state.has_written = true;
+                let before = self.memory();
+                self.caller.call(command, args, out);
+                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before);
             }
-            self.execute_other(args, out);
-            return Ok(());
-        };
-        if let Some(error) = self.refusal(command, args) {
-            out.error(&error);
-        } else if command.writes {
-            self.state.has_written = true;
-            let before = self.memory();
-            self.caller.call(command, args, out);
-            self.state.growth = (self.state.growth + self.memory()).saturating_sub(before);
-        } else {
-            self.caller.call(command, args, out);
+            Some(command) => self.caller.call(command, args, out),
         }
         Ok(())
     }
@@ -214,27 +211,14 @@ impl<'a> Context<'a> {
     }
 
     fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        if call.len() != 1 {
-            return Err(coded_error(call, "ERR redis.setresp() requires one argument."));
-        }
-        let version = integer(call.get(0));
-        if !(2..=3).contains(&version) {
-            return Err(coded_error(call, "ERR RESP version must be 2 or 3."));
-        }
-        self.state.is_resp3 = version == 3;
+        self.state.is_resp3 = setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")? == 3;
         Ok(())
     }
 
     fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        if call.len() != 1 {
-            return Err(coded_error(call, "ERR redis.set_repl() requires one argument."));
-        }
-        let targets = integer(call.get(0));
-        if !(0..=REPL_ALL.into()).contains(&targets) {
-            let text = "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
-            return Err(coded_error(call, text));
-        }
-        self.state.hides_writes = targets != i64::from(REPL_ALL);
+        let invalid = "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
+        self.state.hides_writes =
+            setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)? != i64::from(REPL_ALL);
         Ok(())
     }
 
@@ -270,6 +254,14 @@ impl<'a> Context<'a> {
         self.caller.store().scripts.log(level, text);
         Ok(())
     }
+}
+
+/// Returns the only argument of the function with this name. Fails with the text `invalid` if it is outside of the range.
+fn setting(call: &Call<'_>, name: &str, range: RangeInclusive<i64>, invalid: &str) -> Result<i64, Error> {
+    if call.len() != 1 {
+        return Err(coded_error(call, &format!("ERR redis.{name}() requires one argument.")));
+    }
+    Some(integer(call.get(0))).filter(|value| range.contains(value)).ok_or_else(|| coded_error(call, invalid))
 }
 
 /// Returns a value as an integer, or 0.

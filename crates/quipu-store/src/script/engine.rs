@@ -39,11 +39,12 @@ pub(super) struct Engine {
     inner: Option<Box<Interpreter>>,
 }
 
+type Compiled = (Program, ScriptFlags);
+
 pub(super) struct Interpreter {
     pub(super) machine: Machine,
     /// Programs by their hash, and whether they are libraries.
-    programs: BTreeMap<(Hash, bool), (Program, ScriptFlags)>,
-    next: Option<Program>,
+    programs: BTreeMap<(Hash, bool), Compiled>,
     launcher: Program,
     /// The names `KEYS` and `ARGV`.
     names: [Value; 2],
@@ -68,7 +69,6 @@ impl std::ops::DerefMut for Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         if let Some(mut inner) = self.inner.take() {
-            inner.next = None;
             inner.names.iter().for_each(|name| inner.machine.globals().set(name.clone(), Value::Nil));
             inner.machine.stop();
             IDLE.set(Some(inner));
@@ -84,7 +84,7 @@ impl Engine {
             let redis = library::install(&mut machine);
             let names = [b"KEYS", b"ARGV"].map(|name| machine.maker().text(name));
             let launcher = machine.compile(LAUNCHER, "").expect("the launcher is valid");
-            Box::new(Interpreter { machine, programs: BTreeMap::new(), next: None, launcher, names, redis })
+            Box::new(Interpreter { machine, programs: BTreeMap::new(), launcher, names, redis })
         });
         Self { inner: Some(inner) }
     }
@@ -92,7 +92,7 @@ impl Engine {
 
 impl Interpreter {
     /// Returns the program of a script or a library, and compiles it unless it is known. Fails with the error reply.
-    fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<(Program, ScriptFlags)> {
+    pub(super) fn program(&mut self, hash: &Hash, text: &[u8], is_library: bool) -> Result<Compiled> {
         if let Some(known) = self.programs.get(&(*hash, is_library)) {
             return Ok(known.clone());
         }
@@ -118,19 +118,9 @@ impl Interpreter {
         self.programs.clear();
     }
 
-    /// Chooses the next script, and returns its flags. Fails with the error reply.
-    pub(super) fn prepare(&mut self, hash: &Hash, text: &[u8]) -> Result<ScriptFlags> {
-        let (program, flags) = self.program(hash, text, false)?;
-        self.next = Some(program);
-        Ok(flags)
-    }
-
-    /// Begins the script that was chosen.
-    pub(super) fn begin(&mut self, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
+    pub(super) fn begin(&mut self, program: &Program, keys: &[&[u8]], args: &[&[u8]], seed: u64) {
         self.set_args(keys, args);
-        if let Some(program) = &self.next {
-            self.machine.begin(program, MEMORY, seed);
-        }
+        self.machine.begin(program, MEMORY, seed);
     }
 
     fn set_args(&self, keys: &[&[u8]], args: &[&[u8]]) {

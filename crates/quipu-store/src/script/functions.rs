@@ -63,11 +63,9 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
         [name] | [name, _] if is(name, "flush") => flush_libraries(store, args.get(1).copied(), out),
         [name, options @ ..] if is(name, "list") => list_libraries(store, options, out),
         _ => {
-            let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default()).into_owned();
-            Err(format!(
-                "ERR unknown subcommand or wrong number of arguments for '{name}'. Try FUNCTION HELP."
-            )
-            .into())
+            let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default());
+            let problem = "unknown subcommand or wrong number of arguments";
+            Err(format!("ERR {problem} for '{name}'. Try FUNCTION HELP.").into())
         }
     };
     if let Err(error) = result {
@@ -92,7 +90,8 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
 }
 
 fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dyn Output) -> Result {
-    let (flushes, replaces) = (is(policy, "flush"), is(policy, "replace"));
+    let flushes = is(policy, "flush");
+    let replaces = is(policy, "replace");
     if !(flushes || replaces || is(policy, "append")) {
         return Err("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.".into());
     }
@@ -122,10 +121,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     let others = others.flat_map(|(_, library)| &library.functions);
     let mut names = new.iter().flat_map(|(_, library)| &library.functions).map(|function| &function.name);
     let is_taken = |name: &&String| others.clone().any(|other| other.name.eq_ignore_ascii_case(name));
-    match names.find(is_taken) {
-        Some(name) => Err(format!("ERR Function {name} already exists").into()),
-        None => Ok(()),
-    }
+    names.find(is_taken).map_or(Ok(()), |name| Err(format!("ERR Function {name} already exists").into()))
 }
 
 fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
@@ -145,9 +141,7 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
     let error = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO) {
         Ok(true) => {
             let functions = script.state.registry.take().map(|mut all| std::mem::take(&mut all.functions));
-            return functions
-                .filter(|all| !all.is_empty())
-                .ok_or(ErrorReply::new("ERR No functions registered"));
+            return Ok(functions.filter(|all| !all.is_empty()).ok_or("ERR No functions registered")?);
         }
         Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
         Err(error) => library::error_text(&error),

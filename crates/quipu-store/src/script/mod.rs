@@ -154,7 +154,7 @@ impl Script {
     /// Makes a script known for `EVALSHA`. Fails with the error reply if it does not compile.
     pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
-        let checked = Engine::take(&mut store.rng).prepare(&hash, text);
+        let checked = Engine::take(&mut store.rng).program(&hash, text, false);
         checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|error| error.to_string())?;
         Ok(hash)
     }
@@ -188,16 +188,16 @@ impl Script {
             return Self::of_function(store, script, (keys, rest), is_read_only);
         }
         let mut engine = Engine::take(&mut store.rng);
-        let (hash, flags) = if source == ScriptSource::Hash {
+        let (hash, (program, flags)) = if source == ScriptSource::Hash {
             let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
-            (hash, engine.prepare(&hash, text)?)
+            (hash, engine.program(&hash, text, false)?)
         } else {
             let hash = hash(script);
-            let flags = engine.prepare(&hash, script)?;
+            let compiled = engine.program(&hash, script, false)?;
             store.scripts.cache.add(hash, script);
-            (hash, flags)
+            (hash, compiled)
         };
-        engine.begin(keys, rest, store.rng.u64(..));
+        engine.begin(&program, keys, rest, store.rng.u64(..));
         Self::new(engine, String::from_utf8_lossy(&hash).into_owned(), flags, is_read_only)
     }
 

@@ -107,7 +107,8 @@ impl Registry {
 /// Reads the named arguments of `redis.register_function`.
 fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), String> {
     let mut found = LibraryFunction::default();
-    let (mut name, mut callback) = (None, None);
+    let mut name = None;
+    let mut callback = None;
     for (key, value) in options.entries() {
         let key = text(call, &key).unwrap_or_default();
         let wrong = |kind: &str| format!("{key} argument given to {REGISTER} must be a {kind}");

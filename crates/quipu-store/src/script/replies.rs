@@ -106,8 +106,7 @@ impl LuaReply {
         }
         let table = self.maker.table(elements, entries);
         if missing == 0 {
-            let value = self.wrap(table, kind);
-            self.push(value);
+            self.push(self.wrap(table, kind));
         } else {
             self.open.push(Open { table, kind, missing, key: None });
         }
@@ -152,8 +151,7 @@ impl Output for LuaReply {
 
     fn number(&mut self, text: &str) {
         let number = || field(&self.maker, b"double", Value::Number(text.parse().unwrap_or(0.0)));
-        let value = if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) };
-        self.push(value);
+        self.push(if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) });
     }
 
     fn null(&mut self) {
