@@ -83,21 +83,16 @@ impl From<i64> for Number {
 impl Number {
     pub(crate) const ZERO: Self = Self(Units::Small([0; 15]));
 
-    /// Creates a number from units.
     fn of(units: i128) -> Self {
         let [small @ .., _] = units.to_le_bytes();
-        Self(if units << 8 >> 8 == units {
-            Units::Small(small)
-        } else {
-            Units::Large(Box::new(units.into()))
-        })
+        let is_small = units << 8 >> 8 == units;
+        Self(if is_small { Units::Small(small) } else { Units::Large(Box::new(units.into())) })
     }
 
     fn of_large(units: BigInt) -> Self {
         i128::try_from(&units).map_or_else(|_| Self(Units::Large(Box::new(units))), Self::of)
     }
 
-    /// Returns the sum.
     pub(crate) fn plus(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
             // Both have at most 120 bits.
@@ -106,7 +101,6 @@ impl Number {
         }
     }
 
-    /// Returns the difference.
     pub(crate) fn minus(&self, other: &Self) -> Self {
         match (self.small(), other.small()) {
             (Some(one), Some(other)) => Self::of(one - other),
@@ -121,17 +115,15 @@ impl Number {
 
     /// Returns true if there are no decimal places.
     pub(crate) fn is_whole(&self) -> bool {
-        match self.units() {
-            Some(units) => units % ONE == 0,
-            None => self.to_big() % ONE == BigInt::ZERO,
-        }
+        self.units().map_or_else(|| self.to_big() % ONE == BigInt::ZERO, |units| units % ONE == 0)
     }
 
     /// Returns the number if it is an integer of 64 bits.
     pub(crate) fn as_integer(&self) -> Option<i64> {
         let units = self.units()?;
         // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
-        let [low, _] = halves(units >> PLACES);
+        #[expect(clippy::cast_possible_truncation, reason = "only the lowest bits are needed")]
+        let low = (units >> PLACES).cast_unsigned() as u64;
         let quotient = low.wrapping_mul(INVERSE).cast_signed();
         (i128::from(quotient) * ONE == units).then_some(quotient)
     }
@@ -179,10 +171,7 @@ impl Number {
             None => (false, text.strip_prefix('+').unwrap_or(text)),
         };
         let hexadecimal = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
-        let size = match hexadecimal {
-            Some(text) => parse_hexadecimal(text)?,
-            None => parse_decimal(text)?,
-        };
+        let size = hexadecimal.map_or_else(|| parse_decimal(text), parse_hexadecimal)?;
         let number = if is_negative { Self::ZERO.minus(&size) } else { size };
         Some(number).filter(Self::is_in_range)
     }
@@ -228,15 +217,21 @@ impl Number {
     }
 }
 
-/// Parses a decimal without a sign.
-fn parse_decimal(text: &str) -> Option<Number> {
-    let (mantissa, exponent) = match text.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
+/// Splits a number into the digits before the point, those after it, and the exponent, which follows one of the `markers`.
+fn split(text: &str, markers: [char; 2]) -> Option<(&str, &str, i32)> {
+    let (mantissa, exponent) = match text.split_once(markers) {
+        Some((mantissa, exponent)) => (mantissa, exponent.parse().ok()?),
         None => (text, 0),
     };
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    (!whole.is_empty() || !fraction.is_empty()).then_some((whole, fraction, exponent))
+}
+
+/// Parses a decimal without a sign.
+fn parse_decimal(text: &str) -> Option<Number> {
+    let (whole, fraction, exponent) = split(text, ['e', 'E'])?;
     let digits = || whole.bytes().chain(fraction.bytes());
-    if mantissa.len() == mantissa.matches('.').count() || !digits().all(|digit| digit.is_ascii_digit()) {
+    if !digits().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
     let Some(zeros) = digits().position(|digit| digit != b'0') else { return Some(Number::ZERO) };
@@ -258,16 +253,10 @@ fn parse_decimal(text: &str) -> Option<Number> {
     Some(Number::of_large(units.into()))
 }
 
-/// Returns the lower and the upper 64 bits.
-const fn halves(number: i128) -> [u64; 2] {
-    let bytes = number.to_le_bytes();
-    let ([low, high], []) = bytes.as_chunks::<8>() else { return [0; 2] };
-    [u64::from_le_bytes(*low), u64::from_le_bytes(*high)]
-}
-
 /// Returns the inverse of an odd number modulo 2^64. Each step doubles the number of right bits, of which there are three at first.
 const fn inverse(odd: u64) -> u64 {
-    let (mut inverse, mut bits) = (odd, 3);
+    let mut inverse = odd;
+    let mut bits = 3;
     while bits < 64 {
         inverse = inverse.wrapping_mul(2_u64.wrapping_sub(odd.wrapping_mul(inverse)));
         bits *= 2;
@@ -292,13 +281,9 @@ fn moved(digits: u128, places: i64) -> u128 {
 
 /// Parses what follows `0x`.
 fn parse_hexadecimal(text: &str) -> Option<Number> {
-    let (mantissa, exponent) = match text.split_once(['p', 'P']) {
-        Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
-        None => (text, 0),
-    };
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let (whole, fraction, exponent) = split(text, ['p', 'P'])?;
     let digits: Vec<u8> = whole.bytes().chain(fraction.bytes()).collect();
-    if digits.is_empty() || !digits.iter().all(u8::is_ascii_hexdigit) {
+    if !digits.iter().all(u8::is_ascii_hexdigit) {
         return None;
     }
     let digits = BigUint::parse_bytes(&digits, 16)?;
@@ -308,11 +293,11 @@ fn parse_hexadecimal(text: &str) -> Option<Number> {
         return None;
     }
     let units = digits * ONE.unsigned_abs();
-    let shift = (shift, shift.unsigned_abs());
+    let places = shift.unsigned_abs();
     let units = match shift {
         _ if units == BigUint::ZERO => units,
-        (0.., places) => units << places,
-        (_, places) => (units + (BigUint::from(1_u8) << (places - 1))) >> places,
+        0.. => units << places,
+        _ => (units + (BigUint::from(1_u8) << (places - 1))) >> places,
     };
     Some(Number::of_large(units.into()))
 }
@@ -415,29 +400,10 @@ mod tests {
 
     #[test]
     fn redis_refuses_the_same_texts() {
-        for text in [
-            "",
-            ".",
-            "-",
-            "abc",
-            "1 ",
-            " 1",
-            "1e",
-            "1e-",
-            "1e2147483648",
-            "nan",
-            "inf",
-            "1.2.3",
-            "1_0",
-            "--1",
-            "0x",
-            "0x.",
-            "0xg",
-            "2e4932",
-            "1e-5000",
-            "0x1p16384",
-            "1\0",
-        ] {
+        let incomplete = ["", ".", "-", "1e", "1e-", "0x", "0x."];
+        let malformed = ["abc", "1 ", " 1", "1.2.3", "1_0", "--1", "0xg", "1\0"];
+        let out_of_range = ["nan", "inf", "1e2147483648", "2e4932", "1e-5000", "0x1p16384"];
+        for text in incomplete.iter().chain(&malformed).chain(&out_of_range) {
             assert_eq!(Number::parse(text.as_bytes()), None, "{text}");
         }
         assert_eq!(Number::parse(&[b'0'; 5120]), None);
@@ -446,16 +412,9 @@ mod tests {
 
     #[test]
     fn sums_are_exact_at_every_size() {
-        let numbers = [
-            "1e300",
-            "0.00000000000000001",
-            "-7e18",
-            "6646139978924579364",
-            "1e21",
-            "9223372036854775807",
-            "-1e22",
-        ];
-        let numbers = numbers.map(number);
+        let small = ["0.00000000000000001", "6646139978924579364"].map(number);
+        let large = ["-7e18", "9223372036854775807", "1e21", "-1e22", "1e300"].map(number);
+        let numbers = [&small[..], &large].concat();
         for one in &numbers {
             for other in &numbers {
                 let sum = one.plus(other);
