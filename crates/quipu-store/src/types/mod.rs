@@ -61,6 +61,13 @@ parts::types! {
 /// Estimated size of a key, a field or a member in memory, without its name and its value, in bytes.
 pub(crate) const ENTRY: usize = 40;
 
+/// Sorts values and removes duplicates.
+fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
+    values.sort_unstable();
+    values.dedup();
+    values
+}
+
 /// Returns the estimated size of `len` entries, from the sizes of some of them.
 fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
     let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| (samples + 1, sum + size as u128));

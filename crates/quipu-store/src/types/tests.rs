@@ -6,7 +6,6 @@ mod streams;
 
 use std::ops::Range;
 
-use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
@@ -15,8 +14,8 @@ use super::{AnyChange, ApplyContext, ENTRY, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::block::OVERHEAD;
 use crate::collections::{Container, Slab};
-use crate::testing::{pass, say, store};
-use crate::{Cursor, Receipt, Reply, Store};
+use crate::testing::{id, pass, say, store};
+use crate::{Receipt, Reply, Store};
 
 /// Texts that stay until a removal has seen them.
 #[derive(Clone)]
@@ -60,16 +59,9 @@ fn exchange([one, other]: &mut [Store; 2]) {
 
 /// Returns a store that is restored from a snapshot in chunks of about `limit` bytes, and the chunks.
 fn restored(source: &Store, limit: usize) -> (Store, Vec<Vec<u8>>) {
-    let me = ReplicaId::new(NodeName::new("restored"), 1);
-    let mut store = Store::restore(me, 3, &source.snapshot_head()).unwrap();
-    let mut chunks = Vec::new();
-    let mut next = Some(Cursor::default());
-    while let Some(from) = next {
-        let chunk;
-        (chunk, next) = source.snapshot_chunk(from, limit);
-        store.add_chunk(&chunk).unwrap();
-        chunks.push(chunk);
-    }
+    let mut store = Store::restore(id("restored", 1), 3, &source.snapshot_head()).unwrap();
+    let chunks: Vec<_> = source.chunks(limit).collect();
+    chunks.iter().for_each(|chunk| store.add_chunk(chunk).unwrap());
     (store, chunks)
 }
 

@@ -38,7 +38,6 @@ pub(crate) struct IdChange {
     pub(crate) by: i64,
 }
 
-/// A counted increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Counted {
     dot: Dot,
@@ -113,7 +112,8 @@ impl Ids {
 
     /// Forgets the next ids for whose increments `is_over` is true. `sum_of` returns the sum that contains an increment.
     pub(crate) fn forget(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
-        let (from, end) = (self.examined.0, u32::try_from(self.end()).unwrap_or(u32::MAX));
+        let from = self.examined.0;
+        let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
         let until = from.saturating_add(EXAMINED).min(end);
         for cell in from..until {
             if self.table.at(cell).is_some_and(|(_, all)| all.iter().all(|one| is_over(one.dot))) {
@@ -130,8 +130,7 @@ impl Ids {
     /// Unites old excluded increments of one sum. Whoever removes one of them removes all. Drops those that are removed.
     fn unite_excluded(&mut self, is_over: &dyn Fn(Dot) -> bool, sum_of: SumOf<'_>) {
         let mut last = None;
-        for (dot, by) in std::mem::take(&mut self.excluded) {
-            let mut by = by;
+        for (dot, mut by) in std::mem::take(&mut self.excluded) {
             let sum = sum_of(dot).filter(|_| is_over(dot));
             if is_over(dot) && sum.is_none() {
                 continue;
@@ -305,12 +304,9 @@ impl Container for Ids {
         let ids = ids.filter_map(|(_, id, increments)| {
             Some(IdSnapshot { id: id.try_into().ok()?, increments: increments.clone() })
         });
-        let rest = Some(self).filter(|_| cells.start == 0);
-        IdsSnapshot {
-            ids: ids.collect(),
-            excluded: rest.map(|all| all.excluded.clone()).unwrap_or_default(),
-            removed: rest.map(|all| all.removed.clone()).unwrap_or_default(),
-        }
+        let (excluded, removed) =
+            if cells.start == 0 { (self.excluded.clone(), self.removed.clone()) } else { Default::default() };
+        IdsSnapshot { ids: ids.collect(), excluded, removed }
     }
 
     fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot) {

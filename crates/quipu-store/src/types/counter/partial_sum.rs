@@ -155,10 +155,8 @@ mod tests {
         for (incarnation, number, total) in
             [(INCARNATIONS, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)]
         {
-            assert!(
-                PackedSum::new(PartialSum { first: number, last: Dot::new(incarnation, number), total })
-                    .is_none()
-            );
+            let partial = PartialSum { first: number, last: Dot::new(incarnation, number), total };
+            assert!(PackedSum::new(partial).is_none());
         }
         assert_eq!(size_of::<PackedSum>(), 17);
     }

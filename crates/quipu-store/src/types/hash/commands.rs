@@ -21,8 +21,8 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 
 /// Writes pairs of fields and values, and returns how many fields are new.
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
-    let (key, pairs) = (args[0], &args[1..]);
-    let (pairs, []) = pairs.as_chunks::<2>() else { return Err(ErrorReply::wrong_number(command)) };
+    let key = args[0];
+    let (pairs, []) = args[1..].as_chunks::<2>() else { return Err(ErrorReply::wrong_number(command)) };
     store.part::<Fields>(key)?;
     store.refresh(key);
     let mut new = 0;

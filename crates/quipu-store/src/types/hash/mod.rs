@@ -153,7 +153,8 @@ impl ScalarTable for FieldTable {
 
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
         let Some(scalar) = self.table.at_mut(cell) else { return };
-        let (was_alive, was_incremented) = (scalar.is_alive(), scalar.has_increments());
+        let was_alive = scalar.is_alive();
+        let was_incremented = scalar.has_increments();
         change(scalar);
         match (was_alive, scalar.is_alive()) {
             (false, true) => self.alive.insert(cell),

@@ -80,9 +80,8 @@ impl HllShares {
                 share.registers.join(registers);
             }
             _ => {
-                let first = dot.number();
                 let registers = registers.clone();
-                self.0.push(HllShare { first, last: dot, removed: 0, registers });
+                self.0.push(HllShare { first: dot.number(), last: dot, removed: 0, registers });
             }
         }
     }

@@ -33,7 +33,8 @@ pub(crate) fn push_new(store: &mut Store, key: &[u8], is_head: bool, values: &[&
 /// Removes elements from an end of a list. Returns them in the order in which they were taken.
 fn take_elements(store: &mut Store, key: &[u8], is_head: bool, count: usize) -> Vec<Vec<u8>> {
     let Some(list) = store.part::<List>(key).ok().flatten() else { return Vec::new() };
-    let (len, count) = (list.len(), count.min(list.len()));
+    let len = list.len();
+    let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
     let mut taken: Vec<_> = list.range(range.clone()).map(<[u8]>::to_vec).collect();
     if !is_head {
@@ -111,9 +112,9 @@ pub(crate) fn lindex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, value) = (args[0], args[2]);
+    let [key, index, value] = *args else { return Err(ErrorReply::SYNTAX) };
     let list = store.part::<List>(key)?.ok_or(ErrorReply::NO_SUCH_KEY)?;
-    let index = integer(args[1])?;
+    let index = integer(index)?;
     let position = index_range(list.len(), index, index).next().and_then(|index| list.position(index));
     let position = position.ok_or("ERR index out of range")?;
     put_element(store, key, position, value);
@@ -129,19 +130,21 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         return reply(out, -1_i64);
     };
     let index = found + usize::from(is_after);
-    let neighbours = index.checked_sub(1).map(|left| (list.position(left), list.position(index)));
-    match neighbours {
-        Some((Some(left), Some(right))) => insert_between(store, key, &left, &right, value),
-        _ => push_elements(store, key, !is_after, &[value]),
+    if let Some(left) = index.checked_sub(1).and_then(|left| list.position(left))
+        && let Some(right) = list.position(index)
+    {
+        let (author, number) = next_step(store);
+        put_element(store, key, Position::between(&left, &right, author, number), value);
+    } else {
+        push_elements(store, key, !is_after, &[value]);
     }
     llen(store, args, out)
 }
 
 /// `LREM key count element`: removes the first elements with a value, the last ones if the number is negative, or all.
 pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let key = args[0];
-    let count = integer(args[1])?;
-    let value = args[2];
+    let [key, count, value] = *args else { return Err(ErrorReply::SYNTAX) };
+    let count = integer(count)?;
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
     let mut found: Vec<_> = store.part::<List>(key)?.map_or_else(Vec::new, |list| {
         let found = list.search(value, count < 0, usize::MAX).take(max);
@@ -291,12 +294,6 @@ pub(crate) fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
     let values = values.iter().map(|value| Bytes::new(value)).collect();
     store.change(&part(key, ListChange::Push { is_head, time, values }));
-}
-
-/// Adds an element between two neighbours.
-fn insert_between(store: &mut Store, key: &[u8], left: &Position, right: &Position, value: &[u8]) {
-    let (author, number) = next_step(store);
-    put_element(store, key, Position::between(left, right, author, number), value);
 }
 
 fn put_element(store: &mut Store, key: &[u8], at: Position, value: &[u8]) {

@@ -89,7 +89,8 @@ impl Part for List {
         let has_seen = |dot| author.has_seen(dot);
         match change {
             ListChange::Push { is_head, time, values } => {
-                let (incarnation, number) = (author.dot.incarnation(), author.dot.number().cast_signed());
+                let incarnation = author.dot.incarnation();
+                let number = author.dot.number().cast_signed();
                 let number = if *is_head { -number } else { number };
                 let step = Step { time: *time, author: mark_of(history.id(incarnation)), number, index: 0 };
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {

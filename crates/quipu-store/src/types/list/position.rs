@@ -76,11 +76,8 @@ impl SimplePosition for Step {
     }
 
     fn compare(&self, position: &Position) -> Ordering {
-        self.cmp(&position.first).then(if position.more.is_empty() {
-            Ordering::Equal
-        } else {
-            Ordering::Less
-        })
+        let by_length = if position.more.is_empty() { Ordering::Equal } else { Ordering::Less };
+        self.cmp(&position.first).then(by_length)
     }
 
     fn change(&self) -> (u64, u64) {
@@ -113,9 +110,10 @@ impl SimplePosition for Step {
         let mut next = || read(rest);
         let (incarnation, step) = if form == WHOLE {
             let incarnation = Incarnation::try_from(next()?).ok()?;
-            let (author, time) = (u32::try_from(next()?).ok()?, unzigzag(next()?));
-            let (number, index) = (unzigzag(next()?), u32::try_from(next()?).ok()?);
-            (incarnation, Self { time, author, number, index })
+            let author = u32::try_from(next()?).ok()?;
+            let time = unzigzag(next()?);
+            let number = unzigzag(next()?);
+            (incarnation, Self { time, author, number, index: u32::try_from(next()?).ok()? })
         } else {
             let (incarnation, last) = (*previous)?;
             let mut time = || Some(last.time.wrapping_add(next()?.cast_signed()));

@@ -11,17 +11,10 @@ use crate::protocol::{
     optional_count, reply, unlimited,
 };
 use crate::store::Store;
-use crate::types::Change;
+use crate::types::{Change, distinct};
 
 /// The factor by which a set must be smaller for a difference to collect its members instead of searching in it.
 pub(crate) const SMALLER: usize = 8;
-
-/// Sorts members and removes duplicates.
-fn distinct(mut members: Vec<&[u8]>) -> Vec<&[u8]> {
-    members.sort_unstable();
-    members.dedup();
-    members
-}
 
 /// Returns the members of a set, in no particular order.
 fn names(set: Option<&Members>) -> Vec<&[u8]> {
@@ -29,7 +22,7 @@ fn names(set: Option<&Members>) -> Vec<&[u8]> {
 }
 
 pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, members) = (args[0], &args[1..]);
+    let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let set = store.part::<Members>(key)?;
     let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct(new.collect()).len();
@@ -39,7 +32,7 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, members) = (args[0], &args[1..]);
+    let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
     let set = store.part::<Members>(key)?;
     let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
     let there = distinct(there.collect());
@@ -67,16 +60,13 @@ pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn sismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let is_there = store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1]));
-    reply(out, is_there)
+    reply(out, store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1])))
 }
 
 pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.array(args.len() - 1);
-    for member in &args[1..] {
-        out.integer(i64::from(set.is_some_and(|set| set.contains(member))));
-    }
+    args[1..].iter().for_each(|member| set.is_some_and(|set| set.contains(member)).write_to(out));
     Ok(())
 }
 
@@ -224,7 +214,6 @@ pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     }
 }
 
-/// Removes members from a set.
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
     let members = members.iter().map(|member| Bytes::new(member)).collect();
     store.change(&Change::Remove { key: Bytes::new(key), members });

@@ -98,17 +98,13 @@ impl Members {
             self.large_mut(seed);
         }
         for member in members {
-            let added = match self {
-                Self::Large(large) => {
-                    large.add(author, member);
-                    continue;
-                }
-                Self::Small(block) => block.change(member, |additions| {
-                    additions.retain(|dot| !author.has_seen(*dot));
-                    additions.push(author.dot);
-                }),
+            let add = |additions: &mut Additions| {
+                additions.retain(|dot| !author.has_seen(*dot));
+                additions.push(author.dot);
             };
-            if added.is_err() {
+            let is_added =
+                if let Self::Small(block) = self { block.change(member, add).is_ok() } else { false };
+            if !is_added {
                 self.large_mut(seed).add(author, member);
             }
         }
@@ -165,7 +161,6 @@ impl Members {
         }
     }
 
-    /// All members.
     pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
         match self {
             Self::Small(block) => Either::Small(block.entries().map(|entry| entry.name)),
@@ -191,14 +186,11 @@ impl Members {
 
     /// Returns the additions of one member.
     pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
-        match self {
-            Self::Small(block) => {
-                block.find(member).map_or_else(|_| Additions::new(), |entry| block.value(&entry))
-            }
-            Self::Large(large) => {
-                large.table.find(member).map_or_else(Additions::new, |cell| large.additions_at(cell))
-            }
-        }
+        let additions = match self {
+            Self::Small(block) => block.find(member).ok().map(|entry| block.value(&entry)),
+            Self::Large(large) => large.table.find(member).map(|cell| large.additions_at(cell)),
+        };
+        additions.unwrap_or_default()
     }
 }
 

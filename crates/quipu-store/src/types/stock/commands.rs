@@ -19,10 +19,8 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             out.map(4);
             write_fields(out, &[("left", &stock.left()), ("here", &stock.here)]);
             out.bulk(b"others");
-            write_map(
-                out,
-                &stock.others.iter().map(|(site, units)| (&site[..], units as _)).collect::<Vec<_>>(),
-            );
+            let others: Vec<_> = stock.others.iter().map(|(site, units)| (&site[..], units as _)).collect();
+            write_map(out, &others);
             write_fields(out, &[("lost", &stock.lost)]);
         }
         [action, _, count] if is(action, "add") => {

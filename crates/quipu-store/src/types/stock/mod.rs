@@ -154,12 +154,7 @@ fn share_of(field: &str, count: i64) -> Option<StockShare> {
     let (directory, generation) = rest.split_at_checked(16)?;
     let directory = u64::from_str_radix(directory, 16).ok()?;
     let is_valid = generation.is_empty() || beginning_of(generation).is_some();
-    is_valid.then(|| StockShare {
-        site: site.to_owned(),
-        directory,
-        generation: generation.to_owned(),
-        count,
-    })
+    is_valid.then(|| StockShare { site: site.into(), directory, generation: generation.into(), count })
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.

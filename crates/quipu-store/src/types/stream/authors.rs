@@ -54,19 +54,16 @@ fn key(incarnation: Incarnation, number: u64) -> Id {
 impl Authors {
     /// Notes a new entry. `is_shared` says that another one has the same id.
     pub(super) fn add(&mut self, id: Id, write: &Write<'_>, is_shared: bool) {
-        let (incarnation, number) = (write.dot.incarnation(), write.dot.number());
+        let incarnation = write.dot.incarnation();
+        let number = write.dot.number();
         if let Some(span) = self.spans.iter_mut().rfind(|span| span.incarnation == incarnation) {
             span.numbers = (span.numbers.0.min(number), span.numbers.1.max(number));
             span.ids = (span.ids.0.min(id), span.ids.1.max(id));
             span.arrival = span.arrival.max(write.time);
         } else {
             self.spans.reserve_exact(1);
-            self.spans.push(Span {
-                incarnation,
-                numbers: (number, number),
-                ids: (id, id),
-                arrival: write.time,
-            });
+            let span = Span { incarnation, numbers: (number, number), ids: (id, id), arrival: write.time };
+            self.spans.push(span);
         }
         match self.index.get_mut() {
             Some(index) if !is_shared && !index.shared.contains(&id) => {

@@ -14,7 +14,7 @@ use crate::protocol::{
     unsigned,
 };
 use crate::store::Store;
-use crate::types::StreamEntry;
+use crate::types::{StreamEntry, distinct};
 
 /// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
 const NODES: usize = 100;
@@ -35,10 +35,7 @@ pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
 
 /// Parses ids, sorts them, and removes duplicates.
 fn distinct_ids(args: Args<'_>) -> Result<Vec<Id>> {
-    let mut ids = args.iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>()?;
-    ids.sort_unstable();
-    ids.dedup();
-    Ok(ids)
+    args.iter().map(|text| id(text, 0)).collect::<Result<_>>().map(distinct)
 }
 
 /// Parses an end of a range. `-` and `+` stand for all ids, and a parenthesis excludes the id.
@@ -145,7 +142,7 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     };
     if trim.is_about && surplus < stream.len() {
         // A part of the first node can be gone.
-        let before = usize::try_from(stream.stats().0).unwrap_or(0).saturating_sub(stream.len()) % node;
+        let before = usize::try_from(stream.added).unwrap_or(0).saturating_sub(stream.len()) % node;
         surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
@@ -213,10 +210,8 @@ enum NewId {
 
 impl NewId {
     fn parse(text: &[u8]) -> Result<Self> {
-        if text == b"*" {
-            return Ok(Self::Any);
-        }
         match text.strip_suffix(b"-*") {
+            None if text == b"*" => Ok(Self::Any),
             Some(ms) if !ms.contains(&b'-') => Ok(Self::At(id(ms, 0)?.ms)),
             _ => Ok(Self::Id(id(text, 0)?)),
         }

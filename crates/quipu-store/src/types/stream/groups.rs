@@ -186,11 +186,8 @@ impl Group {
         let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((history.find(*id)?, *last)));
         let numbers: BTreeMap<Incarnation, u64> = ordered::collect(numbers);
         for incarnation in (0..=Incarnation::MAX).take(history.all_known().len()) {
-            let seen = if incarnation == author.dot.incarnation() {
-                author.dot.number()
-            } else {
-                author.seen_of(incarnation)
-            };
+            let is_own = incarnation == author.dot.incarnation();
+            let seen = if is_own { author.dot.number() } else { author.seen_of(incarnation) };
             let number = numbers.get(&incarnation).copied().unwrap_or(if is_new { 0 } else { seen });
             if number > 0 {
                 self.deliver(incarnation, number);
@@ -306,11 +303,8 @@ impl Stream {
     pub(super) fn start_of(&self, group: &Group) -> Arrival {
         let delivered =
             if self.authors.are_delivered(group) { group.next.max(self.now()) } else { group.next };
-        if group.first == Id::MIN {
-            delivered
-        } else {
-            delivered.max(Arrival { top: group.first, number: u64::MAX })
-        }
+        let skipped = Arrival { top: group.first, number: u64::MAX };
+        if group.first == Id::MIN { delivered } else { delivered.max(skipped) }
     }
 
     /// Returns the place up to which everything is delivered to a group. At most `steps` entries are searched.
@@ -352,13 +346,11 @@ impl Stream {
 
     /// Returns the number of entries that a group has read after it gets the entries with these ids.
     pub(crate) fn read_with(&self, group: &Group, ids: &[Id]) -> Option<u64> {
-        let (mut last, mut read) = (group.last, group.read);
+        let Group { mut last, mut read, .. } = *group;
         for id in ids {
             if *id > last {
-                read = match read.filter(|_| !self.has_gap_after(*id)) {
-                    Some(read) => Some(read + 1),
-                    None => self.count_until(*id),
-                };
+                let next = read.filter(|_| !self.has_gap_after(*id)).map(|read| read + 1);
+                read = next.or_else(|| self.count_until(*id));
                 last = *id;
             } else {
                 // A late entry.

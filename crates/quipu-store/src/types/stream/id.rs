@@ -188,12 +188,7 @@ impl SimplePosition for Added {
     }
 
     fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
-        let mut flags = SHORT.get(usize::from(form)).copied();
-        if flags.is_none() {
-            let (given, after) = rest.split_first()?;
-            (flags, *rest) = (Some(*given), after);
-        }
-        let flags = flags?;
+        let flags = *SHORT.get(usize::from(form)).or_else(|| rest.split_off_first())?;
         let mut next = |flag: u8| if flags & flag > 0 { read(rest).map(Some) } else { Some(None) };
         let (mut incarnation, mut number, mut mark) = last.incarnations[usize::from(flags & OTHER)];
         if let Some(new) = next(INCARNATION)? {

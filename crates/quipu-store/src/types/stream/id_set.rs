@@ -8,7 +8,6 @@ use crate::collections::chunk::{Element, SimplePosition, Write};
 use crate::collections::{Container, Sequence};
 use crate::varint::{read, write};
 
-/// A set of ids.
 #[derive(Clone, Default)]
 pub(super) struct IdSet(Sequence<Id>);
 
@@ -64,7 +63,8 @@ impl SimplePosition for Id {
     }
 
     fn pack(self, _: Incarnation, last: &mut Self, bytes: &mut Vec<u8>) -> u8 {
-        let (mut form, mut next) = (0, last.count.wrapping_add(1));
+        let mut form = 0;
+        let mut next = last.count.wrapping_add(1);
         if self.ms != last.ms {
             write(bytes, self.ms.wrapping_sub(last.ms));
             (form, next) = (LATER, 0);

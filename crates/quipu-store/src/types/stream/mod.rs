@@ -93,7 +93,6 @@ pub(crate) struct StreamEntry<'a> {
 
 /// Reading.
 impl Stream {
-    /// Number of entries.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -101,11 +100,6 @@ impl Stream {
     /// Returns the id after which the next one has to come.
     pub(crate) fn last_id(&self) -> Id {
         self.lasts.iter().map(|(_, id)| *id).chain(self.entries.last()).max().unwrap_or(Id::MIN)
-    }
-
-    /// Returns the number of entries that were ever added, and the highest id that was removed by itself.
-    pub(crate) const fn stats(&self) -> (u64, Id) {
-        (self.added, self.removed)
     }
 
     /// Returns the entries from one id to another.
@@ -192,12 +186,9 @@ impl Stream {
             entry.values().map(|(_, content)| self.names.unpack(content)).collect();
         ordered::sort(&mut contents);
         contents.dedup();
-        let id = entry.position();
         let first = contents.pop().unwrap_or_default();
-        StreamEntry {
-            id,
-            texts: if contents.is_empty() { first } else { [contents.concat(), first].concat() },
-        }
+        let texts = if contents.is_empty() { first } else { [contents.concat(), first].concat() };
+        StreamEntry { id: entry.position(), texts }
     }
 }
 

@@ -60,8 +60,6 @@ fn write_text(bytes: &mut Vec<u8>, text: &[u8]) {
 fn texts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let length = usize::try_from(read(&mut bytes)?).ok()?;
-        let (text, rest) = bytes.split_at_checked(length)?;
-        bytes = rest;
-        Some(text)
+        bytes.split_off(..length)
     })
 }

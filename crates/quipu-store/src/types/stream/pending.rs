@@ -39,7 +39,6 @@ pub(crate) struct PendingList {
 
 /// Reading.
 impl PendingList {
-    /// Number of entries.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -190,7 +189,6 @@ impl PendingList {
     }
 }
 
-/// The name of a consumer.
 type ConsumerName = SmallVec<[u8; 64]>;
 
 /// The content of the indexes for one entry.

@@ -30,12 +30,10 @@ pub(super) struct PortableGroup<'a> {
 
 impl Stream {
     pub(crate) fn portable(&self) -> PortableStream<'_> {
-        let (mut entries, mut places) = (Vec::new(), Vec::new());
-        for (place, entry) in self.elements_after(Arrival::default()) {
-            let StreamEntry { id, texts } = self.entry(&entry);
-            entries.push((id, texts));
-            places.push(place);
-        }
+        let arrived =
+            self.elements_after(Arrival::default()).map(|(place, entry)| (place, self.entry(&entry)));
+        let (places, entries): (Vec<_>, _) =
+            arrived.map(|(place, entry)| (place, (entry.id, entry.texts))).unzip();
         let groups = self.groups.all().map(|group| {
             let start = self.start_of(group);
             let pending = group.pending.from(Id::MIN).map(|one| (one.consumer, one.time, one.id, one.count));
@@ -50,17 +48,16 @@ impl Stream {
                 pending: pending.collect(),
             }
         });
-        let (added, removed) = self.stats();
+        let Self { added, removed, .. } = *self;
         PortableStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
     }
 
     /// Returns the stream for a dump.
     pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
-        let (added, removed) = self.stats();
         let mut dump = quipu_rdb::Stream {
             last: raw(self.last_id()),
-            added,
-            removed: raw(removed),
+            added: self.added,
+            removed: raw(self.removed),
             groups: self.groups().map(|group| self.dumped_group(group)).collect(),
             ..quipu_rdb::Stream::default()
         };
@@ -100,10 +97,8 @@ impl<'a> PortableStream<'a> {
     /// Returns the stream of a dump, whose groups get this birth.
     pub(crate) fn of_dump(dump: &'a quipu_rdb::Stream, birth: u64) -> Self {
         let mut texts = dump.texts.iter();
-        let mut entries = Vec::new();
-        for (entry, count) in &dump.entries {
-            entries.push((id(*entry), texts.by_ref().take(*count).collect()));
-        }
+        let entry = |&(entry, count)| (id(entry), texts.by_ref().take(count).collect());
+        let entries: Vec<(Id, Vec<_>)> = dump.entries.iter().map(entry).collect();
         let last = id(dump.last);
         let group = |group: &'a quipu_rdb::Group| {
             let place = id(group.last);

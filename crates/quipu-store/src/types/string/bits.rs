@@ -144,11 +144,9 @@ impl Bits {
     /// Returns some bytes of the string on a written value. They must not go beyond its end.
     fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
-        let Some(first) =
-            u32::try_from(8 * bytes.start as u64).ok().filter(|_| write.is_some() || self.recent() > 0)
-        else {
-            return Cow::Borrowed(old);
-        };
+        let is_changed = write.is_some() || self.recent() > 0;
+        let first = u32::try_from(8 * bytes.start as u64).ok().filter(|_| is_changed);
+        let Some(first) = first else { return Cow::Borrowed(old) };
         let mut part = write.map_or_else(Vec::new, |write| within(write.value.bytes(), &bytes).to_vec());
         part.resize(bytes.len(), 0);
         let is_within = |at: &u32| byte(*at) < bytes.end;
@@ -303,8 +301,7 @@ impl Scalar {
 
     /// Adds changed bits of a snapshot. `name` converts their dots into those of this store.
     pub(crate) fn restore_bits(&mut self, bits: Option<Cow<'_, Bits>>, name: &impl Fn(Dot) -> Dot) {
-        if let Some(bits) = bits {
-            let mut bits = bits.into_owned();
+        if let Some(mut bits) = bits.map(Cow::into_owned) {
             bits.rename(name);
             self.more.get_or_insert_default().bits = Some(Box::new(bits));
         }
@@ -330,12 +327,13 @@ fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
     if string.len() <= byte(at) {
         string.resize(byte(at) + 1, 0);
     }
+    string[byte(at)] = with_bit(string[byte(at)], at as usize, is_one);
+}
+
+/// Sets a bit in its byte. `at` is the position of the bit in the string.
+pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
     let mask = 128 >> (at % 8);
-    if is_one {
-        string[byte(at)] |= mask;
-    } else {
-        string[byte(at)] &= !mask;
-    }
+    if is_one { byte | mask } else { byte & !mask }
 }
 
 /// Notes a change, unless a later one of the same incarnation is noted.

@@ -129,12 +129,12 @@ fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
 }
 
 pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, value) = (args[0], args[1]);
-    if let [_, _] = args {
+    let [key, value, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    if options.is_empty() {
         set_string(store, key, value);
         return reply(out, OK);
     }
-    let options = SetOptions::parse(&args[2..], true)?;
+    let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
     let is_there = store.get(key).is_some();
     let old = if options.answers_old { string_or_hll(store, key)?.map(Cow::into_owned) } else { None };
@@ -150,21 +150,11 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             store.expire_at(key, expiry);
         }
     }
-    match (options.answers_old, allowed) {
-        (true, _) => old.write_to(out),
-        (false, true) => out.status("OK"),
-        (false, false) => out.null(),
-    }
-    Ok(())
+    if options.answers_old { reply(out, old) } else { reply(out, allowed.then_some(OK)) }
 }
 
 pub(crate) fn setnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let is_there = store.get(args[0]).is_some();
-    if !is_there {
-        store.refresh(args[0]);
-        claim(store, args[0], args[1], false);
-    }
-    reply(out, !is_there)
+    msetnx(store, args, out)
 }
 
 /// `SETEX` and `PSETEX`. `command` is the name for errors.
@@ -249,14 +239,8 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (start, end) = (integer(args[1])?, integer(args[2])?);
     let text = text_or_hll(store, args[0])?;
-    reply(
-        out,
-        text.get(if start < 0 && end < 0 && start > end {
-            0..0
-        } else {
-            string_range(text.len(), start, end)
-        }),
-    )
+    let is_reversed = start < 0 && end < 0 && start > end;
+    reply(out, text.get(if is_reversed { 0..0 } else { string_range(text.len(), start, end) }))
 }
 
 /// Returns the indexes from `start` to `end`, both included. Negative ones count from the end, and stop at the first index.

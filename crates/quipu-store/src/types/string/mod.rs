@@ -142,11 +142,8 @@ impl Scalar {
 
     /// Returns the compact form of a counter. Returns `None` if there is anything else, such as a removed prefix.
     pub(crate) fn partials(&self) -> Option<PartialSums> {
-        let (None, Some(More { writes, increments, folded, bits: None })) =
-            (&self.write, self.more.as_deref())
-        else {
-            return None;
-        };
+        let more = self.more.as_deref().filter(|more| self.write.is_none() && more.bits.is_none());
+        let More { writes, increments, folded, .. } = more?;
         let is_twice =
             increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
         if !writes.is_empty() || is_twice || increments.iter().any(|sum| sum.removed.0 > 0) {
@@ -170,7 +167,6 @@ impl Scalar {
         self.write.as_ref().and_then(|write| write.value.bytes().first()).map_or(0, |byte| (*byte).into())
     }
 
-    /// Returns true if there is nothing.
     pub(crate) const fn is_empty(&self) -> bool {
         self.write.is_none() && self.more.is_none()
     }
@@ -207,8 +203,7 @@ impl Scalar {
             (Some(known), _) if !known.value.is_missing() => known.value,
             (_, None) => Value::Whole(Box::default()).patched(from, bytes),
             (_, Some(base)) => {
-                let base = self.take(base).map_or_else(Value::missing, |write| write.value);
-                base.patched(from, bytes)
+                self.take(base).map_or_else(Value::missing, |base| base.value).patched(from, bytes)
             }
         };
         // Readers would otherwise find nothing until the value arrives, and write on top of that.
@@ -246,7 +241,6 @@ impl Scalar {
         }
     }
 
-    /// Takes a write out.
     fn take(&mut self, dot: Dot) -> Option<ScalarWrite> {
         self.take_all(|write| write.dot == dot).pop()
     }
@@ -444,30 +438,23 @@ impl Scalar {
     }
 
     fn tidy(&mut self) {
-        let Some(more) = &mut self.more else { return };
-        more.bits.take_if(|bits| bits.is_empty());
-        if more.writes.is_empty()
-            && more.increments.is_empty()
-            && more.folded.is_empty()
-            && more.bits.is_none()
-        {
+        let Some(More { writes, increments, folded, bits }) = self.more.as_deref_mut() else { return };
+        bits.take_if(|bits| bits.is_empty());
+        if writes.is_empty() && increments.is_empty() && folded.is_empty() && bits.is_none() {
             self.more = None;
         }
     }
 
     /// Applies a change of this string, counter or field. The author's increments up to the number `mark` belong to an earlier sum.
     pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History, mark: u64) {
+        let own = |seen| own_sums(&known_sums(seen, history));
         match change {
             Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
-            Change::Fold { last, total, seen, .. } => {
-                if let Some(last) = history.known_dot(*last) {
-                    self.fold(author, last, total.clone(), &own_sums(&known_sums(seen, history)), history);
-                }
+            Change::Fold { last, total, seen, .. } if let Some(last) = history.known_dot(*last) => {
+                self.fold(author, last, total.clone(), &own(seen), history);
             }
-            Change::Write { time, value, seen, .. } => {
-                self.write(author, *time, value, &own_sums(&known_sums(seen, history)));
-            }
-            Change::Clear { seen, .. } => self.clear(author, &own_sums(&known_sums(seen, history))),
+            Change::Write { time, value, seen, .. } => self.write(author, *time, value, &own(seen)),
+            Change::Clear { seen, .. } => self.clear(author, &own(seen)),
             _ => {}
         }
     }
@@ -494,10 +481,7 @@ impl Scalar {
             return string;
         }
         let sum = self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
-        match string.to_number() {
-            Some(base) => Visible::Sum(base.plus(&sum)),
-            None => string,
-        }
+        string.to_number().map_or(string, |base| Visible::Sum(base.plus(&sum)))
     }
 
     /// Returns all concurrent values, each as readers see it if it is the latest. They see the first.

@@ -139,11 +139,8 @@ fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
 #[inline]
 pub(crate) fn visible<'a>(entry: &BlockEntry<'a>) -> Visible<'a> {
     match decode(entry.form, entry.value) {
-        (Some(bytes), None) => Visible::Bytes(bytes),
-        (Some(bytes), Some(sum)) => match Number::parse(bytes) {
-            Some(base) => Visible::Sum(base.plus(&sum)),
-            None => Visible::Bytes(bytes),
-        },
+        (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => Visible::Sum(base.plus(&sum)),
+        (Some(bytes), _) => Visible::Bytes(bytes),
         (None, sum) => Visible::Sum(sum.unwrap_or(Number::ZERO)),
     }
 }

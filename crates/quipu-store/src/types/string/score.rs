@@ -66,10 +66,8 @@ impl Written {
 impl Scalar {
     /// Creates a scalar with one written score.
     pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
-        Self {
-            write: Some(ScalarWrite { dot, at, value: Value::Whole(written.to_bytes()[..].into()) }),
-            more: None,
-        }
+        let value = Value::Whole(written.to_bytes()[..].into());
+        Self { write: Some(ScalarWrite { dot, at, value }), more: None }
     }
 
     /// Returns the written score, with its dot and time, if there is one and nothing else.
@@ -95,10 +93,9 @@ impl Scalar {
             };
             Written { rule, score }
         });
-        let has_increments = self.parts().next().is_some();
         let increments = || self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part)).to_float();
         match written {
-            Some(written) if has_increments => Some(written.score + increments()),
+            Some(written) if self.has_sums() => Some(written.score + increments()),
             Some(written) => Some(written.score),
             None => Some(increments()),
         }

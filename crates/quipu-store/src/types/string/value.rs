@@ -143,8 +143,7 @@ impl Value {
             if end > value.capacity() {
                 value.reserve_exact(end - value.len() + end / SPARE);
             }
-            let length = value.len().max(end);
-            value.resize(length, 0);
+            value.resize(value.len().max(end), 0);
             value[from..end].copy_from_slice(bytes);
         }
         Self::Other(Box::new((ValueState::Patched, value)))
@@ -203,11 +202,7 @@ mod tests {
             moves += usize::from(before != value.bytes().as_ptr());
         }
         let Value::Other(other) = &value else { panic!("the value was patched") };
-        let bytes = &other.1;
-        assert!(
-            moves < 150 && bytes.capacity() < bytes.len() * 9 / 8 + SPARE,
-            "{moves} {}",
-            bytes.capacity()
-        );
+        let capacity = other.1.capacity();
+        assert!(moves < 150 && capacity < other.1.len() * 9 / 8 + SPARE, "{moves} {capacity}");
     }
 }

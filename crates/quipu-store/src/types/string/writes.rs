@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_bytes::Bytes;
 
-use super::bits::{Digit, Text};
+use super::bits::{Digit, Text, with_bit};
 use super::value::GAP;
 use crate::format::PATCHES;
 use crate::keyspace::{Content, NEVER, Object};
@@ -41,23 +41,21 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     }
 }
 
-/// Changes a bit of a string. `before` has the present bit and the length of the string. Other sites can change other bits at the
+/// Changes a bit of a string. `old` is the present bit, and `length` that of the string. Other sites can change other bits at the
 /// same time.
-pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, before: (bool, usize)) {
-    let (byte, (old, length)) = ((at / 8) as usize, before);
+pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old, length): (bool, usize)) {
+    let byte = (at / 8) as usize;
     let is_counter = store.get(key).is_some_and(|content| match content {
         Content::Object(object) => object.scalar.has_sums(),
         _ => true,
     });
     let changes = old != is_one || byte >= length;
-    if is_counter && !changes {
-        return;
-    }
     if is_counter {
-        let string = store.string(key).ok().flatten().unwrap_or_default();
-        let known = string.get(byte).copied().unwrap_or(0);
-        let mask = 128 >> (at % 8);
-        write_part(store, key, byte, &[if is_one { known | mask } else { known & !mask }]);
+        if changes {
+            let string = store.string(key).ok().flatten().unwrap_or_default();
+            let known = string.get(byte).copied().unwrap_or(0);
+            write_part(store, key, byte, &[with_bit(known, at as usize, is_one)]);
+        }
         return;
     }
     let digit = match is_one {
@@ -97,7 +95,8 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
         }
     }
     let before = store.string(key).ok().flatten().unwrap_or_default();
-    let (end, length) = (before.len(), before.len().max(from + bytes.len()));
+    let end = before.len();
+    let length = end.max(from + bytes.len());
     if store.format() < PATCHES || length - bytes.len() < SAVED || base_of(store, key).is_none() {
         let mut whole = before.into_owned();
         whole.resize(length, 0);

@@ -1,8 +1,7 @@
 //! Small hashes, sets and sorted sets are blocks, and large ones are tables. Both must do the same.
 
-use quipu_crdt::{NodeName, ReplicaId};
-
 use crate::collections::block::{BYTES, ENTRIES};
+use crate::testing::{id, say};
 use crate::{FORMAT, Frame, OLDEST, Receipt, Reply, Store};
 
 const SITES: usize = 3;
@@ -17,7 +16,7 @@ struct Cluster {
 }
 
 fn store(site: usize, incarnation: u64, format: u8) -> Store {
-    let mut store = Store::new(ReplicaId::new(NodeName::new(&format!("s{site}")), incarnation), 7);
+    let mut store = Store::new(id(&format!("s{site}"), incarnation), 7);
     store.write_format(format);
     store.set_time(1_000_000);
     store
@@ -29,8 +28,8 @@ impl Cluster {
         Self { stores, logs: vec![Vec::new(); SITES], read: Default::default(), has_tables }
     }
 
-    fn call(&mut self, site: usize, args: &[&[u8]]) -> Reply {
-        let reply = crate::testing::call(&mut self.stores[site], args);
+    fn call(&mut self, site: usize, line: &str) -> Reply {
+        let reply = say(&mut self.stores[site], line);
         self.settle(site);
         sorted(reply)
     }
@@ -79,10 +78,11 @@ fn sorted(reply: Reply) -> Reply {
 }
 
 /// Returns a random command for one of a few keys.
-fn command(rng: &mut fastrand::Rng) -> Vec<Vec<u8>> {
+fn command(rng: &mut fastrand::Rng) -> String {
     let (key, other) = (rng.u8(..3), rng.u8(..3));
-    let (part, number) = (rng.u8(..5), rng.i32(-9..99));
-    let line = match rng.u8(..36) {
+    let part = rng.u8(..5);
+    let number = rng.i32(-9..99);
+    match rng.u8(..36) {
         0..=2 => format!("HSET h{key} f{part} {number} g v{number}"),
         3..=5 => format!("HINCRBY h{key} f{part} {number}"),
         6 => format!("HINCRBYFLOAT h{key} f{part} {number}.5"),
@@ -119,8 +119,7 @@ fn command(rng: &mut fastrand::Rng) -> Vec<Vec<u8>> {
             let pairs: Vec<_> = (0..=rng.u8(..100)).map(|member| format!("{number} n{member}")).collect();
             format!("ZADD z{key} {}", pairs.join(" "))
         }
-    };
-    line.split(' ').map(|arg| arg.as_bytes().to_vec()).collect()
+    }
 }
 
 #[test]
@@ -132,8 +131,8 @@ fn blocks_do_what_tables_do() {
         let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
         let mut story = Vec::new();
         for step in 0..rng.u64(10..80) {
-            let (site, other) = (rng.usize(..SITES), rng.usize(1..SITES));
-            let from = (site + other) % SITES;
+            let site = rng.usize(..SITES);
+            let from = (site + rng.usize(1..SITES)) % SITES;
             let results = match rng.u8(..12) {
                 0..=3 => {
                     story.push(format!("s{site} reads s{from}"));
@@ -156,10 +155,9 @@ fn blocks_do_what_tables_do() {
                     })
                 }
                 _ => {
-                    let args = command(&mut rng);
-                    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-                    story.push(format!("s{site}: {}", String::from_utf8_lossy(&args.join(&b' '))));
-                    both.each_mut().map(|cluster| cluster.call(site, &args))
+                    let line = command(&mut rng);
+                    story.push(format!("s{site}: {line}"));
+                    both.each_mut().map(|cluster| cluster.call(site, &line))
                 }
             };
             let story = || format!("seed {seed}\n{}", story.join("\n"));

@@ -1,6 +1,6 @@
 //! Random commands on one list do what they do with a `Vec`, at this site and at another one that receives the changes.
 
-use crate::testing::{call, store};
+use crate::testing::{call, pass, store};
 use crate::{Receipt, Reply, Store};
 
 /// A list, and the same as a `Vec`.
@@ -32,7 +32,8 @@ impl Pair {
 
     /// Returns an index, as a number that counts from either end.
     fn index(&mut self) -> (usize, String) {
-        let (index, len) = (self.rng.usize(..self.list.len().max(1)), self.list.len());
+        let len = self.list.len();
+        let index = self.rng.usize(..len.max(1));
         (index, if self.rng.bool() || len == 0 { index.to_string() } else { format!("-{}", len - index) })
     }
 
@@ -153,15 +154,12 @@ fn a_list_does_what_a_vec_does() {
             pair.step(step / 150 % 2 == 0);
             if pair.rng.u8(..8) == 0 {
                 pair.store.set_time(1_000_000 + pair.rng.u64(..2000));
-                for frame in pair.store.take_frames() {
-                    assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
-                }
+                assert!(pass(&mut pair.store, &mut other).iter().all(|receipt| *receipt == Receipt::Applied));
             }
         }
         pair.store.take_frames().for_each(|frame| _ = other.receive(&frame.bytes));
         assert_eq!(pair.store.dump(), other.dump(), "seed {seed}");
-        let all = array(&pair.list);
-        pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &all);
+        pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &array(&pair.list));
         pair.store.take_frames().for_each(drop);
         let (mut snapshot, _) = super::restored(&pair.store, 1000);
         assert_eq!(snapshot.dump(), pair.store.dump(), "seed {seed}");

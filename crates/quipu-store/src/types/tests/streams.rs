@@ -31,31 +31,25 @@ fn ids_read(streams: Reply) -> Vec<String> {
     parts(streams).into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect()
 }
 
-struct Reader {
-    last: String,
-    read: Vec<String>,
-}
-
-impl Reader {
-    fn read(&mut self, store: &mut Store, count: usize) {
-        let new = read(store, &self.last, count);
-        if let Some(last) = new.last() {
-            self.last.clone_from(last);
-        }
-        self.read.extend(new);
-    }
-}
-
 struct Site {
     store: Store,
     /// The frames in the order in which they were applied.
     log: Vec<Vec<u8>>,
     /// The frames of each site that this one has.
     received: [usize; 3],
-    reader: Reader,
+    /// The ids that a reader at this site has read.
+    read: Vec<String>,
     /// A snapshot that is being made, the position in the log of its beginning, and the position of its next chunk.
     snapshot: Option<(Vec<Vec<u8>>, usize, Option<Cursor>)>,
     incarnations: u64,
+}
+
+impl Site {
+    /// Lets the reader continue after its last id.
+    fn read(&mut self, count: usize) {
+        let last = self.read.last().map_or("0", String::as_str);
+        self.read.extend(read(&mut self.store, last, count));
+    }
 }
 
 struct Cluster {
@@ -76,14 +70,13 @@ impl Cluster {
             store: store(name, 1),
             log: Vec::new(),
             received: [0; 3],
-            reader: Reader { last: "0".into(), read: Vec::new() },
+            read: Vec::new(),
             snapshot: None,
             incarnations: 1,
         };
-        let made = [const { Vec::new() }; 3];
         let mut cluster = Self {
             sites: ["a", "b", "c"].map(site).into(),
-            made,
+            made: Default::default(),
             home: 0,
             given: Vec::new(),
             is_forced: false,
@@ -206,10 +199,7 @@ impl Cluster {
                 say(store, &format!("XADD x * field {time}"));
                 say(store, "INCR n");
             }
-            7 | 8 => {
-                let site = &mut self.sites[at];
-                site.reader.read(&mut site.store, count);
-            }
+            7 | 8 => self.sites[at].read(count),
             9 | 10 => self.snapshot(at),
             _ => self.restart(at),
         }
@@ -227,19 +217,17 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
         cluster.receive_all();
         let all = ids(say(&mut cluster.sites[0].store, "XRANGE x - +"));
         for site in &mut cluster.sites {
-            site.reader.read(&mut site.store, 10_000);
+            site.read(10_000);
             assert_eq!(ids(say(&mut site.store, "XRANGE x - +")), all, "seed {seed}");
-            let read: BTreeSet<_> = site.reader.read.iter().collect();
-            assert_eq!((read.len(), site.reader.read.len()), (all.len(), all.len()), "seed {seed}");
+            let read: BTreeSet<_> = site.read.iter().collect();
+            assert_eq!((read.len(), site.read.len()), (all.len(), all.len()), "seed {seed}");
         }
         let dumps = [0, 1, 2].map(|at| cluster.sites[at].store.dump());
         assert!(dumps[0] == dumps[1] && dumps[1] == dumps[2], "seed {seed}: {dumps:#?}");
         let given: BTreeSet<_> = cluster.given.iter().cloned().collect();
         assert_eq!(given, all.iter().cloned().collect(), "seed {seed}: the group gets every entry");
-        assert!(
-            cluster.is_forced || given.len() == cluster.given.len(),
-            "seed {seed}: an entry was given twice"
-        );
+        let is_given_once = given.len() == cluster.given.len();
+        assert!(cluster.is_forced || is_given_once, "seed {seed}: an entry was given twice");
     }
 }
 
@@ -255,7 +243,8 @@ fn damaged_snapshots_do_no_harm() {
         say(&mut store, "XREADGROUP GROUP g c COUNT 1 STREAMS x >");
     }
     store.take_frames().for_each(drop);
-    let (head, (chunk, _)) = (store.snapshot_head(), store.snapshot_chunk(Cursor::default(), 1 << 20));
+    let head = store.snapshot_head();
+    let (chunk, _) = store.snapshot_chunk(Cursor::default(), 1 << 20);
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
         let mut damaged = chunk.clone();
@@ -294,7 +283,7 @@ fn a_watched_stream_changes_with_its_entries() {
 
 #[test]
 fn a_waiting_reader_begins_after_what_is_there() {
-    let (mut paris, mut tokyo) = (store("paris", 1), store("tokyo", 1));
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store(name, 1));
     paris.set_time(1000);
     tokyo.set_time(2000);
     say(&mut paris, "XADD x * f early");

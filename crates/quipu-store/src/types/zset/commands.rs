@@ -19,6 +19,7 @@ use crate::protocol::{
     keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
 };
 use crate::store::Store;
+use crate::types::distinct;
 use crate::types::string::Rule;
 
 const NOT_A_NUMBER: ErrorReply = ErrorReply::new("ERR resulting score is not a number (NaN)");
@@ -188,10 +189,8 @@ fn increment(
 
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
-    let mut there = args[1..].to_vec();
-    there.retain(|member| set.is_some_and(|set| set.score(member).is_some()));
-    there.sort_unstable();
-    there.dedup();
+    let there = args[1..].iter().filter(|member| set.is_some_and(|set| set.score(member).is_some()));
+    let there = distinct(there.copied().collect());
     remove_scores(store, args[0], &there);
     reply(out, there.len())
 }
@@ -216,10 +215,8 @@ pub(crate) fn zrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn zrevrank(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(
-        out,
-        store.part::<SortedSet>(args[0])?.and_then(|set| set.rank(args[1]).map(|rank| set.len() - 1 - rank)),
-    )
+    let set = store.part::<SortedSet>(args[0])?;
+    reply(out, set.and_then(|set| set.rank(args[1]).map(|rank| set.len() - 1 - rank)))
 }
 
 pub(crate) fn zrandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

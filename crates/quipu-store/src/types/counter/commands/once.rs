@@ -40,7 +40,7 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         return Err("ERR the id is empty, so it cannot tell one event from another".into());
     }
     let id = digest(id);
-    let known = counted(store, key, &id);
+    let known = store.keys.object(key).and_then(Object::ids).and_then(|ids| ids.get(&id));
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(format!("ERR this id was counted with {known}").into());
     }
@@ -53,11 +53,6 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
 fn digest(id: &[u8]) -> Digest {
     let hash = sha1_smol::Sha1::from(id).digest().bytes();
     *hash.first_chunk().expect("a hash has 20 bytes")
-}
-
-/// Returns the number that was counted with an id of a key, if the id is known.
-fn counted(store: &Store, key: &[u8], id: &Digest) -> Option<i64> {
-    store.keys.object(key).and_then(Object::ids).and_then(|ids| ids.get(id))
 }
 
 /// Adds to a counter, and remembers the id; the caller has checked that the id is new and that the sum fits.

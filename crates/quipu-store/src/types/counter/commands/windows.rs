@@ -41,18 +41,18 @@ struct WindowOptions {
 impl WindowOptions {
     fn parse(args: &[&[u8]], now: u64, window: &Window) -> Result<Self> {
         let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::MISUSE) };
-        let (mut at, mut seconds) = (now, window.seconds);
+        let mut options = Self { at: now, seconds: window.seconds };
         for [option, value] in pairs {
             match integer(value)? {
-                time if is(option, "at") => at = millis(time, now)?,
-                length @ 1..=LONGEST if is(option, "last") => seconds = length,
+                time if is(option, "at") => options.at = millis(time, now)?,
+                length @ 1..=LONGEST if is(option, "last") => options.seconds = length,
                 _ if is(option, "last") => {
                     return Err("ERR LAST takes 1 to 316224000 seconds (ten years)".into());
                 }
                 _ => return Err(ErrorReply::MISUSE),
             }
         }
-        Ok(Self { at, seconds })
+        Ok(options)
     }
 
     /// The length of the window, in milliseconds.

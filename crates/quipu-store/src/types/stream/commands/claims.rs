@@ -2,7 +2,7 @@
 
 use serde_bytes::Bytes;
 
-use super::groups::{find_group, progress_with};
+use super::groups::{find_group, progress_with, write_delivered};
 use super::{end, id};
 use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating};
 use crate::store::Store;
@@ -28,14 +28,11 @@ struct Claimed {
 impl Claimed {
     /// Writes the taken entries, or only their ids.
     fn write(&self, stream: &Stream, only_ids: bool, out: &mut dyn Output) {
-        out.array(self.taken.len());
-        for (id, _) in &self.taken {
-            if only_ids {
-                id.write_to(out);
-            } else {
-                stream.range(*id, *id).next().write_to(out);
-            }
+        if !only_ids {
+            return write_delivered(stream, &self.taken, out);
         }
+        out.array(self.taken.len());
+        self.taken.iter().for_each(|(id, _)| id.write_to(out));
     }
 
     /// Makes the changes. `args` begins with the key, the group and the consumer.

@@ -24,6 +24,9 @@ use crate::types::stream::writes::{change_group, new_birth, set_last_id};
 const NO_STREAM: ErrorReply = ErrorReply::new(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
 );
+const NO_LAST_ID: ErrorReply = ErrorReply::new(
+    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
+);
 
 /// Returns a group of a stream, or the error that there is none.
 pub(crate) fn find_group<'a>(
@@ -34,11 +37,8 @@ pub(crate) fn find_group<'a>(
 ) -> Result<(&'a Stream, &'a Group)> {
     let found = store.part::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
-        ErrorReply::no_group(format_args!(
-            "No such key '{}' or consumer group '{}'{place}",
-            text(key),
-            text(name)
-        ))
+        let [key, name] = [key, name].map(text);
+        ErrorReply::no_group(format_args!("No such key '{key}' or consumer group '{name}'{place}"))
     })
 }
 
@@ -106,11 +106,8 @@ fn existing<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
 }
 
 pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> ErrorReply {
-    ErrorReply::no_group(format_args!(
-        "No such consumer group '{}' for key name '{}'",
-        text(group),
-        text(key)
-    ))
+    let [key, group] = [key, group].map(text);
+    ErrorReply::no_group(format_args!("No such consumer group '{group}' for key name '{key}'"))
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
@@ -135,14 +132,14 @@ fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
 pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, name) = (args[0], args[1]);
-    let (makes_stream, read) = options(&args[3..], b"CREATE", true)?;
+    let [key, name, start, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let (makes_stream, read) = options(rest, b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
     let stream = store.part::<Stream>(key)?;
     if stream.is_none() && !makes_stream {
         return Err(NO_STREAM);
     }
-    let place = place(stream, args[2])?;
+    let place = place(stream, start)?;
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
         return Err("BUSYGROUP Consumer Group name already exists".into());
     }
@@ -157,15 +154,13 @@ pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// `XGROUP SETID key group id|$ [ENTRIESREAD number]`.
 pub(crate) fn set_place(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (_, read) = options(&args[3..], b"SETID", false)?;
-    let group = existing(store, args)?;
-    let birth = group.birth;
-    let turn = group.turn + 1;
+    let Group { birth, turn, .. } = *existing(store, args)?;
     let place = match args[2] {
         b"-" => Some(Id::MIN),
         b"+" => Some(Id::MAX),
         text => place(store.part::<Stream>(args[0])?, text)?,
     };
-    begin(store, args[0], (args[1], birth), place, (turn, read));
+    begin(store, args[0], (args[1], birth), place, (turn + 1, read));
     reply(out, OK)
 }
 
@@ -218,18 +213,11 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let mut found = Vec::new();
     for (key, after) in reading.keys.iter().zip(reading.ids) {
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
-        if *after == b">" {
-            if stream.undelivered(group).next().is_some() {
-                found.push((*key, ReadKind::New));
-            }
-            continue;
+        match *after {
+            b">" => found.extend(stream.undelivered(group).next().map(|_| (*key, ReadKind::New))),
+            b"$" => return Err(NO_LAST_ID),
+            _ => found.push((*key, ReadKind::Known(id(after, 0)?))),
         }
-        if *after == b"$" {
-            return Err(ErrorReply::new(
-                "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.",
-            ));
-        }
-        found.push((*key, ReadKind::Known(id(after, 0)?)));
     }
     if found.is_empty() {
         return reply(out, NullArray);
@@ -280,7 +268,7 @@ fn hand_out(
 }
 
 /// Writes the entries with some ids. One that was removed has a null in place of its content.
-fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
+pub(super) fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
     out.array(ids.len());
     for (id, _) in ids {
         match stream.range(*id, *id).next() {
@@ -305,8 +293,8 @@ pub(crate) fn xack(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `XPENDING key group [[IDLE time] start end count [consumer]]`.
 pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (key, name) = (args[0], args[1]);
-    let mut options = OptionParser(&args[2..]);
+    let [key, name, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let mut options = OptionParser(options);
     if !options.has_more() {
         return summarize(find_group(store, key, name, "")?.1, out);
     }

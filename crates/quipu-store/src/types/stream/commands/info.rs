@@ -48,15 +48,14 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
 
 /// Writes the seven fields with which both forms of `XINFO STREAM` begin.
 fn write_head(stream: &Stream, out: &mut dyn Output) {
-    let (added, removed) = stream.stats();
     let nodes = stream.len().div_ceil(STREAM_NODE);
     let fields: [(_, &dyn ToReply); _] = [
         ("length", &stream.len()),
         ("radix-tree-keys", &nodes),
         ("radix-tree-nodes", &(nodes + 1)),
         ("last-generated-id", &stream.last_id()),
-        ("max-deleted-entry-id", &removed),
-        ("entries-added", &added),
+        ("max-deleted-entry-id", &stream.removed),
+        ("entries-added", &stream.added),
         ("recorded-first-entry-id", &stream.first_id().unwrap_or_default()),
     ];
     write_fields(out, &fields);
@@ -87,13 +86,11 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
         out.bulk(b"consumers");
         out.array(group.consumers().len());
         for (name, seen) in group.consumers() {
-            let count = group.pending.count_of(name);
-            let own: Vec<_> =
-                group.pending.of(name, Id::MIN).take(max).map(|one| (one.id, one.time, one.count)).collect();
-            write_map(
-                out,
-                &[("name", &name), ("seen-time", &seen), ("pel-count", &count), ("pending", &own)],
-            );
+            let own = group.pending.of(name, Id::MIN).take(max);
+            let own: Vec<_> = own.map(|one| (one.id, one.time, one.count)).collect();
+            out.map(4);
+            write_fields(out, &[("name", &name), ("seen-time", &seen)]);
+            write_fields(out, &[("pel-count", &group.pending.count_of(name)), ("pending", &own)]);
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::ordered;
 use crate::protocol::{Args, ErrorReply, Output, Result, choice, integer, is, reply};
 use crate::store::Store;
 use crate::types::Kind;
-use crate::types::string::bits::has;
+use crate::types::string::bits::{has, with_bit};
 use crate::types::string::value::LONGEST;
 use crate::types::string::writes::{set_bit, set_string, string_text, write_part};
 
@@ -26,6 +26,10 @@ fn position(text: &[u8]) -> Result<u32> {
     integer(text).ok().and_then(|at| u32::try_from(at).ok()).ok_or(BAD_OFFSET)
 }
 
+fn as_bit(number: i64) -> Option<bool> {
+    matches!(number, 0 | 1).then_some(number == 1)
+}
+
 /// Returns a bit of a string, and the length of the string in bytes.
 fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
     let object = store.of_kind(key, Kind::String)?.and_then(Content::object);
@@ -38,15 +42,11 @@ fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
 
 pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let at = position(args[1])?;
-    let is_one = match integer(args[2]) {
-        Ok(0) => false,
-        Ok(1) => true,
-        _ => return Err("ERR bit is not an integer or out of range".into()),
-    };
+    let is_one = integer(args[2]).ok().and_then(as_bit).ok_or("ERR bit is not an integer or out of range")?;
     store.require(BITS, "bitmaps")?;
-    let (old, length) = bit_of(store, args[0], at)?;
-    set_bit(store, args[0], at, is_one, (old, length));
-    reply(out, old)
+    let before = bit_of(store, args[0], at)?;
+    set_bit(store, args[0], at, is_one, before);
+    reply(out, before.0)
 }
 
 pub(crate) fn getbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -72,11 +72,8 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
         [] => 0..8 * string.len(),
         [start, end, unit @ ..] if unit.len() <= 1 => {
             let ends = [integer(start)?, integer(end)?];
-            if ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1] {
-                0..0
-            } else {
-                range(ends, unit, string.len())?
-            }
+            let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
+            if is_reversed { 0..0 } else { range(ends, unit, string.len())? }
         }
         _ => return Err(ErrorReply::SYNTAX),
     };
@@ -90,11 +87,7 @@ pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 }
 
 pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let is_one = match integer(args[1])? {
-        0 => false,
-        1 => true,
-        _ => return Err("ERR The bit argument must be 1 or 0.".into()),
-    };
+    let is_one = as_bit(integer(args[1])?).ok_or("ERR The bit argument must be 1 or 0.")?;
     let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
     let (bits, has_end) = match &args[2..] {
         [] => (0..8 * string.len(), false),
@@ -121,7 +114,8 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// Returns the first bit of a range that has this value.
 fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
     let other = if is_one { 0 } else { 0xff };
-    let (mut at, end) = (bits.start / 8, bits.end.div_ceil(8));
+    let mut at = bits.start / 8;
+    let end = bits.end.div_ceil(8);
     while at < end {
         at += string[at..end].iter().position(|byte| *byte != other)?;
         let mut byte = string[at] ^ other;
@@ -235,8 +229,7 @@ impl Field {
 
     fn write(&self, part: &mut [u8], from: usize, number: i128) {
         for (place, at) in self.bits.clone().rev().map(|at| at - 8 * from).enumerate() {
-            let mask = 128 >> (at % 8);
-            part[at / 8] = if number >> place & 1 == 1 { part[at / 8] | mask } else { part[at / 8] & !mask };
+            part[at / 8] = with_bit(part[at / 8], at, number >> place & 1 == 1);
         }
     }
 
@@ -311,10 +304,9 @@ fn run_fields(
     // The part of the string with all numbers that are written, or not behind its end.
     let from = fields().map(|field| field.bits.start / 8).min().unwrap_or(0);
     let read = fields().map(|field| field.bits.end.div_ceil(8)).max().unwrap_or(0);
-    let (mut part, length) = {
-        let string = string_text(store, key)?.unwrap_or_default();
-        (string.get(from..read).into_owned(), string.len())
-    };
+    let string = string_text(store, key)?.unwrap_or_default();
+    let length = string.len();
+    let mut part = string.get(from..read).into_owned();
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
     let before = part.clone();
     for (index, field) in near {

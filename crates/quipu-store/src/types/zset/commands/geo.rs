@@ -13,8 +13,7 @@ fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point> {
     let [longitude, latitude] = [parse(longitude)?, parse(latitude)?];
     let point = Point([longitude, latitude]);
     if !point.is_on_map() {
-        let text = format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}");
-        return Err(ErrorReply::from(text));
+        return Err(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}").into());
     }
     Ok(point)
 }
@@ -133,7 +132,6 @@ struct Search<'a, 'b> {
     stores_distance: bool,
 }
 
-/// A found member.
 struct GeoMatch<'a> {
     member: &'a [u8],
     score: f64,
@@ -248,14 +246,10 @@ impl<'a, 'b> Search<'a, 'b> {
             let name = name.unwrap_or("STORE option in GEORADIUS");
             return fail(format!("{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"));
         }
-        if let Some(name) = name {
-            let missing = [
-                (self.centre.is_none(), "FROMMEMBER or FROMLONLAT"),
-                (self.shape.is_none(), "BYRADIUS and BYBOX"),
-            ];
-            if let Some((_, options)) = missing.into_iter().find(|(is_missing, _)| *is_missing) {
-                return fail(format!("exactly one of {options} can be specified for {name}"));
-            }
+        if let Some(name) = name.filter(|_| self.centre.is_none() || self.shape.is_none()) {
+            let options =
+                if self.centre.is_none() { "FROMMEMBER or FROMLONLAT" } else { "BYRADIUS and BYBOX" };
+            return fail(format!("exactly one of {options} can be specified for {name}"));
         }
         if self.is_any && self.count.is_none() {
             return fail("the ANY argument requires COUNT argument".to_owned());

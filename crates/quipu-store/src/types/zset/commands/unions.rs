@@ -33,11 +33,11 @@ enum Source<'a> {
 
 impl<'a> Source<'a> {
     fn of(store: &'a Store, key: &[u8]) -> Result<Self> {
-        match store.get(key).map(|content| (content.kind(), content)) {
-            None => Ok(Self::None),
-            Some((Some(Kind::Set), content)) => Ok(content.part().map_or(Self::None, Self::Set)),
-            Some((Some(Kind::SortedSet), content)) => Ok(content.part().map_or(Self::None, Self::Sorted)),
-            Some(_) => Err(ErrorReply::WRONG_TYPE),
+        let Some(content) = store.get(key) else { return Ok(Self::None) };
+        match content.kind() {
+            Some(Kind::Set) => Ok(content.part().map_or(Self::None, Self::Set)),
+            Some(Kind::SortedSet) => Ok(content.part().map_or(Self::None, Self::Sorted)),
+            _ => Err(ErrorReply::WRONG_TYPE),
         }
     }
 

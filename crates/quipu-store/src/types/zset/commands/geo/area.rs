@@ -48,10 +48,8 @@ impl Point {
             let edge = |cell: u64| cell as f64 / f64::from(1 << BITS) * (2.0 * max) - max;
             f64::midpoint(edge(cell), edge(cell + 1)).clamp(-max, max)
         };
-        Self([
-            middle(every_second(bits >> 1), MAX_COORDINATES[0]),
-            middle(every_second(bits), MAX_COORDINATES[1]),
-        ])
+        let cell = [every_second(bits >> 1), every_second(bits)];
+        Self([0, 1].map(|at| middle(cell[at], MAX_COORDINATES[at])))
     }
 
     pub(crate) fn score(self) -> f64 {
@@ -105,7 +103,8 @@ pub(crate) enum Shape {
 impl Shape {
     /// Returns the distance from the centre to a point in the area.
     pub(crate) fn distance(self, centre: Point, point: Point) -> Option<f64> {
-        let ([longitude, latitude], [_, own]) = (centre.0, point.0);
+        let [longitude, latitude] = centre.0;
+        let [_, own] = point.0;
         let is_inside = match self {
             Self::Circle { radius } => centre.distance(point) <= radius,
             Self::Box { width, height } => {
